@@ -41,7 +41,10 @@ def duration(text: str) -> float | None:
 
 
 def local_moment(text: str) -> float | None:
-    """Seconds since the epoch of an ISO 8601 date or time, in the local zone where it names none; None for anything else."""
+    """Return an ISO 8601 date or time as seconds since the epoch, or None for any other text.
+
+    If it names no time zone, the local one is used.
+    """
     try:
         return datetime.fromisoformat(text).timestamp()
     except (ValueError, OverflowError, OSError):  # Windows has no local time before 1970.

@@ -95,12 +95,14 @@ class Authorizer:
             return Review.JOIN
         # Do not rate-limit the review of a previously allowed token. Otherwise a flood of requests could lock
         # Prometheus out, or delay noticing that the token was revoked.
-        if known is None and not self._admit(client, now):
-            return AuthResult.THROTTLED
+        if known is None:
+            admitted = self._admit(client, now)
+            if not admitted:
+                return AuthResult.THROTTLED
         self._in_flight[token] = client
         return Review.START
 
-    def reviewed(self, token: bytes, result: AuthResult, now: float) -> AuthResult:
+    def finish_review(self, token: bytes, result: AuthResult, now: float) -> AuthResult:
         """Cache a token review's result (UNAVAILABLE if it failed), and return the status for waiting requests."""
         self._expire(now)
         client = self._in_flight.pop(token)
@@ -127,7 +129,9 @@ class Authorizer:
     def _admit(self, client: str, now: float) -> bool:
         known = self.knows(client, now)
         has_room = known or len(self._in_flight.keys() - self._allowed.keys()) < MAX_REVIEWS
-        return has_room and self._limit.admit(client, now, known=known)
+        if not has_room:
+            return False
+        return self._limit.admit(client, now, known=known)
 
     def _remember(self, client: str, now: float) -> None:
         self._allowed_at.pop(client, None)

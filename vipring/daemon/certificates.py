@@ -102,14 +102,17 @@ class Certificates:
         self._options = options
         self._files = [Path(options.cert_dir, name) for name in FILES] if options.cert_dir else []
         self._seen: object = []
-        self._context = self._renewed() or self._self_signed()
+        loaded = self._load_if_changed()
+        self._context = loaded or self._self_signed()
 
-    def context(self) -> ssl.SSLContext:
+    def refresh_context(self) -> ssl.SSLContext:
         """Return the TLS context, after reloading the certificate if its files have changed."""
-        self._context = self._renewed() or self._context
+        loaded = self._load_if_changed()
+        if loaded is not None:
+            self._context = loaded
         return self._context
 
-    def _renewed(self) -> ssl.SSLContext | None:
+    def _load_if_changed(self) -> ssl.SSLContext | None:
         before = self._seen
         self._seen = [_version(file) for file in self._files]
         if self._seen == before:

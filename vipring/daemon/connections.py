@@ -119,7 +119,8 @@ class Connection(H11Protocol):
         self._next_check: asyncio.TimerHandle | None = None
         client = (self.client or ("", 0))[0]
         server = (self.server or ("", 0))[0]
-        self._client, self._own = str(address(client) or client), is_own(client, server)
+        self._client = str(address(client) or client)
+        self._own = is_own(client, server)
         self.logger = cast("logging.Logger", _ClientLogger(self.logger, {"client": self._client}))
         self._check()
         self._end_worst(
@@ -161,7 +162,8 @@ class Connection(H11Protocol):
         # The keep-alive timer and the request cycle would keep the transport, with its large TLS buffers, in memory
         # until the timer fires or the garbage collector runs.
         self._unset_keepalive_if_required()
-        self.cycle = self._seen = None  # type: ignore[assignment]  # None is also uvicorn's initial value
+        self.cycle = None  # type: ignore[assignment]  # None is also uvicorn's initial value
+        self._seen = None
 
     @override
     def pause_writing(self) -> None:

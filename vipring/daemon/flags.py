@@ -172,12 +172,14 @@ def speaker_parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--ml-bindaddr",
         metavar="ADDRESS",
-        help="IP address on which the speaker listens for memberlist traffic from other speakers (METALLB_ML_BIND_ADDR)",
+        help="IP address on which the speaker listens for memberlist traffic from other speakers "
+        "(METALLB_ML_BIND_ADDR)",
     )
     parser.add_argument(
         "--ml-bindport",
         metavar="PORT",
-        help=f"TCP and UDP port for memberlist traffic between speakers (METALLB_ML_BIND_PORT; default: {DEFAULT_RING_PORT})",
+        help="TCP and UDP port for memberlist traffic between speakers "
+        f"(METALLB_ML_BIND_PORT; default: {DEFAULT_RING_PORT})",
     )
     parser.add_argument(
         "--ml-labels", metavar="SELECTOR", help="labels of the speaker pods (METALLB_ML_LABELS)"
@@ -213,7 +215,8 @@ def speaker_parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--fast-lane",
         metavar="on|off",
-        help="use heartbeats to detect a dead speaker in half a second (default: on, but off with --ml-wan-config=true)",
+        help="use heartbeats to detect a dead speaker in half a second "
+        "(default: on, but off with --ml-wan-config=true)",
     )
     parser.add_argument(
         "--failure-detection",
@@ -357,7 +360,8 @@ def controller_parser() -> argparse.ArgumentParser:
     parser.add_argument(
         "--api-service",
         metavar="NAME",
-        help="keep the API servers in the EndpointSlice of this Service of the namespace; the chart's apiServer.address sets it",
+        help="keep the API servers in the EndpointSlice of this Service of the namespace; "
+        "the chart's apiServer.address sets it",
     )
     _without_effect(parser, *_IDLE_OF_CONTROLLER)
     return parser
@@ -367,7 +371,8 @@ def reporter_parser() -> argparse.ArgumentParser:
     """The parser of `vipring reporter`; --help prints it."""
     parser = _process_parser(
         "reporter",
-        "The optional process that marks the Pods of a dead node as not ready, so that they leave all Services at once.",
+        "The optional process that marks the Pods of a dead node as not ready, "
+        "so that they leave all Services at once.",
         "example: vipring reporter --port=7472   (with METALLB_NODE_NAME and METALLB_POD_NAME, as in "
         "manifests/reporter.yaml)",
         namespace_of="this pod and the speakers",

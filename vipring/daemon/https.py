@@ -145,7 +145,7 @@ class SecureMetrics(Collector):
                 _TlsConnection, server_config(self._application(registry, reviewer)), state, {}
             )
             try:
-                with await self._listener() as listener:
+                with await self._open_listener() as listener:
                     await self._accept(listener, tasks, certificates, protocol, reviewer)
             finally:
                 self._listening = False
@@ -159,7 +159,7 @@ class SecureMetrics(Collector):
         if self._faults.is_new(consequence, text, time.monotonic()):
             log.warning("secureMetricsUnavailable", port=self._options.port, error=text)
 
-    async def _listener(self) -> socket.socket:
+    async def _open_listener(self) -> socket.socket:
         host = self._options.host
         port = self._options.port
         logged = False
@@ -229,7 +229,8 @@ class SecureMetrics(Collector):
             client = _name(peer[0])
             now = time.monotonic()
             known = reviewer.knows(client)
-            if not limit.admit(client, now, known=known):
+            admitted = limit.admit(client, now, known=known)
+            if not admitted:
                 connection.close()
                 continue
             if len(self._handshakes) >= MAX_HANDSHAKES:
@@ -255,7 +256,7 @@ class SecureMetrics(Collector):
                 await asyncio.get_running_loop().connect_accepted_socket(
                     protocol,
                     connection,
-                    ssl=certificates.context(),
+                    ssl=certificates.refresh_context(),
                     ssl_handshake_timeout=HANDSHAKE_S,
                     ssl_shutdown_timeout=HANDSHAKE_S,
                 )

@@ -13,7 +13,14 @@ from typing import Final
 
 from typing_extensions import override
 
-_PASSED: Final = b"HTTP/1.1 200 OK\r\ncontent-length: 3\r\ncontent-type: text/plain; charset=utf-8\r\nconnection: close\r\n\r\nok\n"
+_PASSED: Final = (
+    b"HTTP/1.1 200 OK\r\n"
+    b"content-length: 3\r\n"
+    b"content-type: text/plain; charset=utf-8\r\n"
+    b"connection: close\r\n"
+    b"\r\n"
+    b"ok\n"
+)
 ACCEPTS_PER_ITERATION: Final = 4
 """The most connections that the HTTP server gets in one iteration of the event loop. Each costs about a millisecond."""
 _DROPS_PER_ITERATION: Final = 256
@@ -42,8 +49,8 @@ class ProbeListener(socket.socket):
     def accept(self) -> tuple[socket.socket, object]:
         """Accept the next connection, unless it is a successful kubelet probe, which is answered here.
 
-        Raises BlockingIOError after such a probe, and after ACCEPTS_PER_ITERATION connections in a row. The event loop calls
-        again if more connections are waiting.
+        Raises BlockingIOError after such a probe, and after ACCEPTS_PER_ITERATION connections in a row.
+        The event loop calls again if more connections are waiting.
         """
         accepted = self._accepted
         self._accepted = 0
@@ -53,12 +60,14 @@ class ProbeListener(socket.socket):
         # connections that their clients have closed. Without a backlog these are served, because a half-closed client
         # may still await its response.
         try:
-            connection, peer = (
-                self._accept_waiting() if accepted == ACCEPTS_PER_ITERATION - 1 else super().accept()
-            )
+            if accepted == ACCEPTS_PER_ITERATION - 1:
+                connection, peer = self._accept_waiting()
+            else:
+                connection, peer = super().accept()
         except OSError as error:
             if error.errno in _SHORTAGES:
-                # End this iteration. asyncio would try as often as the backlog is long, and set a timer for each failure.
+                # End this iteration. asyncio would try as often as the backlog is long,
+                # and set a timer for each failure.
                 self._accepted = ACCEPTS_PER_ITERATION
             raise
         if not self._is_passing_probe(connection):

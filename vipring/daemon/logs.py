@@ -87,7 +87,7 @@ class Repeats:
     def __init__(self) -> None:
         self._sorts: dict[object, tuple[float, int]] = {}
 
-    def left_out(self, sort: object, now: float) -> int | None:
+    def count_line(self, sort: object, now: float) -> int | None:
         """Count a log line against the rate limit for the key `sort`, and return None if it must be suppressed.
 
         Otherwise return how many lines with that key were suppressed since the last one written.
@@ -95,7 +95,9 @@ class Repeats:
         began, count = self._sorts.get(sort, (now, 0))
         before = 0
         if now - began >= PERIOD_S:
-            began, count, before = now, 0, max(0, count - REPEATS)
+            before = max(0, count - REPEATS)
+            began = now
+            count = 0
         if len(self._sorts) >= MAX_SORTS and sort not in self._sorts:
             self._sorts.clear()
         self._sorts[sort] = began, count + 1
@@ -103,7 +105,10 @@ class Repeats:
 
 
 class _Library(logging.Handler):
-    """Writes the log records of libraries (uvicorn, asyncio) as JSON, rate-limited because HTTP clients can cause them."""
+    """Writes the log records of libraries (uvicorn, asyncio) as JSON.
+
+    They are rate-limited, because HTTP clients can cause them.
+    """
 
     def __init__(self) -> None:
         super().__init__()
@@ -112,7 +117,7 @@ class _Library(logging.Handler):
     @override
     def emit(self, record: logging.LogRecord) -> None:
         # Count by the line of code, because asyncio's messages contain object addresses, and so never repeat.
-        left_out = self._repeats.left_out((record.pathname, record.lineno), time.monotonic())
+        left_out = self._repeats.count_line((record.pathname, record.lineno), time.monotonic())
         if left_out is None:
             return
         log = structlog.get_logger().bind(component=record.name)

@@ -1,4 +1,7 @@
-"""Asks the API server whose token a request has (TokenReview), and whether that user may get /metrics (SubjectAccessReview)."""
+"""Asks the API server whose token a request has, and whether that user may get /metrics.
+
+The first question is a TokenReview, and the second a SubjectAccessReview.
+"""
 
 from __future__ import annotations
 
@@ -115,7 +118,7 @@ class Reviewer:
             failure = f"unexpected {type(error).__name__}"
         finally:
             flight = self._flights.pop(digest)
-            flight.result = self._authorizer.reviewed(digest, result, time.monotonic())
+            flight.result = self._authorizer.finish_review(digest, result, time.monotonic())
             flight.ended.set()
         if result is not AuthResult.UNAVAILABLE:
             self._failures.over("reviews")

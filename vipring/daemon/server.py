@@ -202,7 +202,10 @@ def _not_shown(request: Request, path: str, allowed: Collection[Network] | None)
     if may_read(client, (request.scope.get("server") or ("", 0))[0], allowed):
         return None
     who = address(client) or client
-    message = f"{path} is not shown to {who}: it is in no network that --status-from (VIPRING_STATUS_FROM) of this pod names"
+    message = (
+        f"{path} is not shown to {who}: "
+        "it is in no network that --status-from (VIPRING_STATUS_FROM) of this pod names"
+    )
     body = {"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": 403}
     return JSONResponse({**body, "reason": NOT_SHOWN, "message": message}, status_code=403)
 

@@ -209,8 +209,10 @@ class Client:
         # Delete the ARP/NDP entry, so that the next request must resolve the address as a new client would. Do so right
         # after a reply: outages are measured from the last reply, and other programs on this machine may lose the
         # address from the deletion on.
-        if self._neighbour is not None and self._neighbour.forget(now):
-            self.forgets = True
+        if self._neighbour is not None:
+            deleted = self._neighbour.forget(now)
+            if deleted:
+                self.forgets = True
 
     def _fail(self, number: int, failure: Failure) -> None:
         if number not in self._followed:

@@ -108,7 +108,8 @@ def drill(
         bool,
         typer.Option(
             "--warm",
-            help="Keep this machine's ARP or NDP entry, as busy clients do. By default, a drill run as root deletes it.",
+            help="Keep this machine's ARP or NDP entry, as busy clients do. "
+            "By default, a drill run as root deletes it.",
         ),
     ] = False,
     udp_question: Annotated[

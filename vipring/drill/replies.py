@@ -96,8 +96,11 @@ class Answers:
         """Group the failed requests into periods by their send times. `apart_s` without a failure ends a period."""
         periods: list[Gap] = []
         for at in sorted(self.sent[number] for number in self._failed(since, until)):
-            start = periods.pop().start if periods and at - periods[-1].end < apart_s else at
-            periods.append(Gap(start, at + self.interval_s))
+            end = at + self.interval_s
+            if periods and at - periods[-1].end < apart_s:
+                periods[-1] = Gap(periods[-1].start, end)
+            else:
+                periods.append(Gap(at, end))
         return periods
 
     def pending(self, since: float, until: float) -> list[float]:

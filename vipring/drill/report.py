@@ -132,7 +132,10 @@ def _with_waits(found: DrillDocument, waits: tuple[Wait, ...], max_wait_s: float
     failures = Counter(wait.outcome for wait in waits if wait.outcome not in (ANSWER, UNFOLLOWED))
     problem = found.problem
     if problem is None and max_wait_s is not None and slowest.seconds > max_wait_s:
-        problem = f"a request took {_ms(slowest.seconds * 1000)}, which is longer than --max-wait ({_ms(max_wait_s * 1000)})"
+        problem = (
+            f"a request took {_ms(slowest.seconds * 1000)}, "
+            f"which is longer than --max-wait ({_ms(max_wait_s * 1000)})"
+        )
     unfollowed = sum(wait.outcome == UNFOLLOWED for wait in waits)
     if problem is None and max_wait_s is not None and unfollowed:
         problem = f"--max-wait cannot judge {unfollowed} requests, because too many hung at once: use a lower --rate"
@@ -253,11 +256,13 @@ def _unnoticed(found: DrillDocument, *, near: bool) -> list[str]:
         # For IPv6, name both machines that may have cached the MAC address, even if this one is on the segment.
         who = "this machine, or the router on the way,"
     lines = [
-        f"{who} still knew the MAC address of {found.owner}, and that node also forwards without its speaker, so there was no gap"
+        f"{who} still knew the MAC address of {found.owner}, "
+        "and that node also forwards without its speaker, so there was no gap"
     ]
     if found.announced_ms is not None:
         lines.append(
-            f"a client that has to ask for the MAC address, or any client if the whole node dies, waits about {_ms(found.announced_ms)}"
+            "a client that has to ask for the MAC address, "
+            f"or any client if the whole node dies, waits about {_ms(found.announced_ms)}"
         )
     return lines
 

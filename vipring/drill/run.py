@@ -123,7 +123,8 @@ async def play(cluster: Cluster, aim: Target, how: DrillOptions, tell: Tell) -> 
             tell(warning)
         await anyio.to_thread.run_sync(held.open)
         near = on_segment(aim.address)
-        since, value = time.monotonic(), f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
+        since = time.monotonic()
+        value = f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%S.%fZ}"
         problem = None
         async with progress(client, tell):
             if how.by_hand:
@@ -197,8 +198,8 @@ async def _crashed(cluster: Cluster, aim: Target, value: str, tell: Tell) -> str
         tell(f"the speaker on {aim.owner} ({name}) was told to exit abruptly")
         if not await within(ENDS_WITHIN_S, ended):
             raise DrillError(
-                f"the speaker on {aim.owner} did not end within {ENDS_WITHIN_S:g} s: it must run this version of vipring, "
-                f"with the ring on"
+                f"the speaker on {aim.owner} did not end within {ENDS_WITHIN_S:g} s: "
+                "it must run this version of vipring, with the ring on"
             )
     finally:
         with anyio.CancelScope(shield=True):

@@ -88,7 +88,8 @@ def owned(key: str, seen: SpeakerStatus, preferred: str | None = None) -> VipSta
     if not found:
         if any(key in route.services for route in seen.routes):
             raise DrillError(
-                f"{key} is announced by BGP, by every node that can: a drill only tests a layer 2 address, which moves from one owner to the next"
+                f"{key} is announced by BGP, by every node that can: "
+                "a drill only tests a layer 2 address, which moves from one owner to the next"
             )
         raise DrillError(f"nobody announces {key}: `vipring explain {key}` says why")
     return next((vip for vip in found if vip.address == preferred), found[0])

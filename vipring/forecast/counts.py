@@ -63,7 +63,10 @@ def ranked_steps(today: Paths, vipring: Paths, nodes: AbstractSet[str]) -> dict[
         if gain < 0:
             text += " Alone, it makes matters worse, because the deaths of more nodes then cause an outage."
         elif worse:
-            text = f"Once vipring has replaced MetalLB, {text[0].lower()}{text[1:]} With MetalLB, it makes matters worse."
+            text = (
+                f"Once vipring has replaced MetalLB, {text[0].lower()}{text[1:]} "
+                "With MetalLB, it makes matters worse."
+            )
         elif step.id == "optIn" and today is not vipring:
             text = f"Once vipring has replaced MetalLB, {text[0].lower()}{text[1:]}"
         found[step] = replace(step, text=text, gain=gain, worse_today=worse)

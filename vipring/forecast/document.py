@@ -109,7 +109,8 @@ def forecast(snapshot: Snapshot, node: str | None = None, flags: Sequence[str] =
     }
     rows = []
     for key, each in sorted((paths.risks | unread).items()):
-        now, then = _worst_first(each, node), _worst_first(later.risks.get(key, each), node)
+        now = _worst_first(each, node)
+        then = _worst_first(later.risks.get(key, each), node)
         best = min(
             (numbers[step] for step in (*now[0].steps, *then[0].steps) if step in numbers), default=None
         )
@@ -216,7 +217,10 @@ def _warnings(topology: Topology) -> Iterator[str]:
     if not topology.follows_logins:
         yield "The bundle is older than 0.9.0, so it lacks IngressRoutes and login services."
     if topology.other_routes:
-        yield f"The counts leave out these routes, which the forecast cannot follow: {', '.join(topology.other_routes)}."
+        yield (
+            "The counts leave out these routes, which the forecast cannot follow: "
+            f"{', '.join(topology.other_routes)}."
+        )
 
 
 def _doubts(today: Paths, vipring: Paths, rows: Sequence[Row], nodes: AbstractSet[str]) -> Iterator[str]:
@@ -250,7 +254,10 @@ def _notes(snapshot: Snapshot, topology: Topology, today: Installation) -> Itera
     if dead := down_nodes(snapshot):
         yield f"These nodes are dead already, so their Pods do not count: {few(sorted(dead))}"
     if len(today.speakers) == 2:
-        yield "With two nodes, the reporter acts only if their gateway answers ARP or NDP. The forecast assumes that it does."
+        yield (
+            "With two nodes, the reporter acts only if their gateway answers ARP or NDP. "
+            "The forecast assumes that it does."
+        )
     if today.kind == "metallb":
         yield "The counts for vipring assume the reporter, which a migration does not add."
         if topology.netfilter_proxy is False:

@@ -83,7 +83,7 @@ def _is_missing(relay: RelayStatus) -> bool:
 
 
 def planned(today: Installation, topology: Topology) -> Installation:
-    """Describe the vipring that would replace MetalLB, if it were installed with the reporter as the manual recommends."""
+    """Describe the vipring that would replace MetalLB, installed with the reporter as the manual recommends."""
     relay = topology.netfilter_proxy
     minor = topology.kubernetes_minor
     speakers = today.speakers

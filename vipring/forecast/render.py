@@ -180,6 +180,7 @@ def _show_rows(console: Console, found: Forecast) -> None:
 def _gain(row: Row) -> list[str]:
     if row.with_vipring is None:
         return []
-    today, later = row.today.outage, row.with_vipring.outage
+    today = row.today.outage
+    later = row.with_vipring.outage
     same = RANK[later] >= RANK[today] and Outage.UNKNOWN not in {today, later}
     return [f"{WORDS[later]} (no gain)" if same else WORDS[later]]

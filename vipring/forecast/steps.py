@@ -227,10 +227,10 @@ class Steps:
         return replace(step, nodes=after)
 
     def opt_in(self, backend: Backend, pod: Endpoint) -> Step | None:
-        """Suggest the label that lets the reporter mark a Pod which it spares by default, or return None if that is unsafe.
+        """Suggest the label that lets the reporter mark a Pod which it spares by default.
 
-        It is safe for an ingress controller's DaemonSet, and usually for replicas on several nodes that share a volume
-        claim.
+        That is safe for an ingress controller's DaemonSet, and usually for replicas on several nodes that share a
+        volume claim. For other workloads, None is returned.
         """
         owner = self._topology.owners[pod.owner]
         proxy = backend.ingress and owner.kind == "DaemonSet" and pod.spared == Spared.NO_REPLICA_SET
@@ -265,7 +265,9 @@ class Steps:
         flags = ["--kube-context" if each == "--context" else each for each in self._flags]
         # With an empty version, Helm would also upgrade vipring to the newest chart.
         pinned = shlex.quote(f"--version={version}") if version else '--version "${VERSION:?}"'
-        upgrade = f'helm upgrade {shlex.quote(release)} "${{CHART:?}}" -n {shlex.quote(self._snapshot.namespace)}'
+        upgrade = (
+            f'helm upgrade {shlex.quote(release)} "${{CHART:?}}" -n {shlex.quote(self._snapshot.namespace)}'
+        )
         options = shlex.join(["--reuse-values", "--set=reporter.enabled=true", "--wait", *flags])
         command = f"{upgrade} {pinned} {options}"
         and_version = "" if version else ", and VERSION to its version"
@@ -291,7 +293,8 @@ class Steps:
         """Suggest BFD or a short hold time for a router. Unlike BFD, the hold time needs no change on most routers."""
         text = (
             f"Use BFD with the router {address}, or else a hold time of 9s. The edit can drop routes briefly. "
-            "First check that the router allows it, and give BIRD `error wait time 1, 5` (docs/bgp.md#a-short-hold-time). "
+            "First check that the router allows it, "
+            "and give BIRD `error wait time 1, 5` (docs/bgp.md#a-short-hold-time). "
             "GoBGP with graceful restart needs 20 s more."
         )
         if not router.name:

@@ -183,7 +183,8 @@ class Collector:
             if isinstance(page, RequestFailure):
                 self._report(node, _problem(page, pod))
                 return
-            if not self._add(node, page, sent, time.monotonic()):
+            has_more = self._add(node, page, sent, time.monotonic())
+            if not has_more:
                 self._report(node, None)
                 return
 

@@ -359,7 +359,8 @@ def _of_gap(gap: Gap) -> Incident:
 
 def _of_moves(moves: Sequence[Move]) -> Incident:
     first = moves[0]
-    before, after = _nodes(move.previous for move in moves), _nodes(move.owner for move in moves)
+    before = _nodes(move.previous for move in moves)
+    after = _nodes(move.owner for move in moves)
     if not after:
         verb = f"left {before} for no node" if first.begins_outage else f"withdrawn from {before}"
     elif all(move.previous in (None, move.owner) for move in moves):

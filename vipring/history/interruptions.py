@@ -207,7 +207,7 @@ class _Record:
         )
 
     def _was_missed(self, absence: _Absence) -> bool:
-        """Return whether the node was declared dead during `absence`, with no record that its kernel answered probes."""
+        """Whether the node was declared dead during `absence`, with no record that its kernel answered probes."""
         span = Span(absence.start, absence.end)
         answered = any(span.start - NOTICED_S < at < span.end for at in self._kernel_answers[absence.node])
         return bool(self._declarations_about(absence.node, span)) and not answered
@@ -256,8 +256,10 @@ def _deafness(source: Source) -> list[_Absence]:
         stall = next((at for at in stalled if start <= at < min(heard, start + NOTICED_S)), None)
         if stall is None:
             # Merge periods that nearly touch: on a busy node, a late probe can split one disconnection in two.
-            goes_on = bool(found) and found[-1].kind is Silence.CUT_OFF and start < found[-1].end + NOTICED_S
-            found.append(_Absence(found.pop().start if goes_on else start, end, run.node, Silence.CUT_OFF))
+            if found and found[-1].kind is Silence.CUT_OFF and start < found[-1].end + NOTICED_S:
+                found[-1] = _Absence(found[-1].start, end, run.node, Silence.CUT_OFF)
+            else:
+                found.append(_Absence(start, end, run.node, Silence.CUT_OFF))
         elif end < inf and not any(stall + EDGE_S < at < end - EDGE_S for at in written):
             found.append(_Absence(stall, end, run.node, Silence.PAUSED))
     return found
@@ -283,7 +285,7 @@ def _withdrawals(source: Source) -> Iterator[_Absence]:
 def _kind(group: Iterable[_Absence]) -> Silence:
     """Return the common kind of a group of absences, or CUT_OFF if their kinds differ or are unknown."""
     kinds = {each.kind for each in group if each.kind is not None}
-    return kinds.pop() if len(kinds) == 1 else Silence.CUT_OFF
+    return next(iter(kinds)) if len(kinds) == 1 else Silence.CUT_OFF
 
 
 def _silent_since(death: Departure) -> float:

@@ -95,8 +95,8 @@ class AddressHistory(msgspec.Struct, frozen=True):
 class Unannounced(msgspec.Struct, frozen=True, kw_only=True):
     """A time from `at` on in which no node announced the address of `services`, neither on layer 2 nor by BGP.
 
-    `reason` is a value of `speaker.journal.causes.Reason`. `outage` is false if the Services had no Pods, or their first
-    Pods were starting. `ended_at` is None while the reason holds.
+    `reason` is a value of `speaker.journal.causes.Reason`. `outage` is false if the Services had no Pods, or their
+    first Pods were starting. `ended_at` is None while the reason holds.
     """
 
     at: float

@@ -290,8 +290,10 @@ class History:
             if not self._exists(begun, middle):
                 continue
             owners = self._owners(active, middle) if begun else None
-            goes_on = bool(found) and found[-1].owners == owners and found[-1].end == round(start, 3)
-            found.append(Period(found.pop().start if goes_on else round(start, 3), round(end, 3), owners))
+            if found and found[-1].owners == owners and found[-1].end == round(start, 3):
+                found[-1] = Period(found[-1].start, round(end, 3), owners)
+            else:
+                found.append(Period(round(start, 3), round(end, 3), owners))
         return tuple(each for each in found if each.start < each.end)
 
     def _exists(self, begun: int, at: float) -> bool:

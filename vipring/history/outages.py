@@ -111,7 +111,8 @@ def _arrival(move: Move, lapse: Lapse, loss: Move | None) -> Move:
 
 def _periods(periods: Sequence[Period], lapses: Sequence[Lapse], period: Span) -> tuple[Period, ...]:
     """Add the outages to the periods, and remove the times in which the address's Services had no Pods."""
-    first, last = round(period.start, 3), round(period.end, 3)
+    first = round(period.start, 3)
+    last = round(period.end, 3)
     spans: list[Period | Lapse] = [*periods, *lapses]
     times = {at for each in spans for at in (each.start, each.end) if first < at < last}
     found: list[Period] = []

@@ -88,7 +88,8 @@ def manifests(
     """
     if namespace is not None and not re.fullmatch("[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?", namespace):
         fail(
-            f"--namespace: {quoted(namespace)} is not a valid name; allowed: up to 63 of a to z, digits and inner dashes",
+            f"--namespace: {quoted(namespace)} is not a valid name; "
+            "allowed: up to 63 of a to z, digits and inner dashes",
             2,
         )
     if image is not None and not re.fullmatch(r"[A-Za-z0-9\[][-\w.:/@\]]*", image, re.ASCII):

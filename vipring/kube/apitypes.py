@@ -1,4 +1,7 @@
-"""Services, EndpointSlices, workloads and routes as the commands read them. pods.py has vipring's Pods, and scheduling.py Nodes."""
+"""Services, EndpointSlices, workloads and routes as the commands read them.
+
+pods.py has vipring's Pods, and scheduling.py has the Nodes.
+"""
 
 from __future__ import annotations
 

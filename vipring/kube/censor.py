@@ -49,7 +49,8 @@ def secrets_of(objects: Iterable[Tree]) -> set[str]:
 
 def reduced(tree: Tree) -> Tree:
     """The part of an object that a bug report needs, with its secret fields hidden."""
-    kind, metadata = tree["kind"], tree["metadata"]
+    kind = tree["kind"]
+    metadata = tree["metadata"]
     kept = {key: metadata[key] for key in ("name", "namespace", "labels") if key in metadata}
     kept["annotations"] = {
         key: value for key, value in at(metadata, "annotations").items() if key.startswith(_ANNOTATIONS)

@@ -49,7 +49,8 @@ def services(options: Options) -> list[str]:
     found = []
     for each in _listed(options, "Service"):
         if at(each, "spec").get("type") == "LoadBalancer":
-            namespace, name = each["metadata"]["namespace"], each["metadata"]["name"]
+            namespace = each["metadata"]["namespace"]
+            name = each["metadata"]["name"]
             found += [f"{namespace}/{name}", *((name, f"svc/{name}") if namespace == near else ())]
     return found
 

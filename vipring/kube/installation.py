@@ -1,4 +1,7 @@
-"""Finds the installation that a command is about: the cluster by kubeconfig and context, the namespace by the speakers' Pods."""
+"""Finds the installation that a command is about.
+
+The kubeconfig and its context give the cluster, and the speakers' Pods give the namespace.
+"""
 
 from __future__ import annotations
 

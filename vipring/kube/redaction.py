@@ -52,7 +52,8 @@ def _walk(value: object) -> Iterator[str]:
         for each in value:
             yield from _walk(each)
     elif isinstance(value, dict):
-        if _NAME.search(name := str(value.get("name"))):
+        name = str(value.get("name"))
+        if _NAME.search(name):
             yield _unless_path(name, str(value.get("value") or ""))
         yield str(value.get("password") or "")
         for key, inner in value.items():
@@ -77,7 +78,10 @@ def _resolved(secrets: Iterable[str], env: object) -> Iterator[str]:
     left = list(secrets)
     while left:
         secret = left.pop()
-        left += [values.pop(name, "") for name in _VARIABLE.findall(secret)]
+        for name in _VARIABLE.findall(secret):
+            # Each variable is followed only once, because references can form a loop.
+            left.append(values.get(name, ""))
+            values.pop(name, None)
         if _VARIABLE.sub("", secret):
             yield secret
 

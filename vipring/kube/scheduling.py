@@ -31,8 +31,9 @@ class Requirement(Object, frozen=True):
         """Return whether the labels satisfy this requirement. Gt and Lt are unsupported, and never match."""
         if self.operator not in ("In", "NotIn", "Exists", "DoesNotExist"):
             return False
+        values = frozenset(self.values)
         # mypy does not narrow a str to the four literals that were just checked.
-        return LabelRequirement(self.key, self.operator, frozenset(self.values)).matches(labels)  # type: ignore[arg-type]
+        return LabelRequirement(self.key, self.operator, values).matches(labels)  # type: ignore[arg-type]
 
 
 class NodeTerm(Object, frozen=True):

@@ -299,7 +299,8 @@ def unplanned(
             how = "by BGP" if each.protocol == BGP else "on layer 2"
             why = allocation.problem or "no node may announce it"
             yield (
-                f"Service {shown(each.service)}: {addresses[0]} is announced {how} today, and vipring would not announce it ({why}): "
+                f"Service {shown(each.service)}: "
+                f"{addresses[0]} is announced {how} today, and vipring would not announce it ({why}): "
                 f"see `vipring plan --live`, or pass --skip-address {addresses[0]}"
             )
     # `planned.routes` omits nodes that announce nothing, so skip them: their BGP sessions cannot be compared. If it is
@@ -348,8 +349,12 @@ def excused_notes(baseline: Baseline) -> Iterator[str]:
     """
     for kind, how in ((LAYER2, "on layer 2"), (BGP, "by BGP")):
         if items := [item for item in baseline.excused if item.kind == kind]:
-            names, nodes = sorted({each.name for each in items}), sorted({each.node for each in items})
-            yield f"the move does not wait for these addresses, because they are not announced {how} today: {few(names)} on {few(nodes)}"
+            names = sorted({item.name for item in items})
+            nodes = sorted({item.node for item in items})
+            yield (
+                f"the move does not wait for these addresses, because they are not announced {how} today: "
+                f"{few(names)} on {few(nodes)}"
+            )
     for router in sorted({item.name for item in baseline.partial} - baseline.skipped_peers):
         nodes = sorted(item.node for item in baseline.partial if item.name == router)
         yield (
@@ -361,11 +366,11 @@ def excused_notes(baseline: Baseline) -> Iterator[str]:
 def sessions_down(status: SpeakerStatus, node: str, baseline: Baseline) -> str:
     """Describe the required BGP sessions that are down on a vipring speaker, with their errors; "" if none is."""
     up = Counter(router_of(peer.peer) for peer in status.peers if peer.state == "established")
-    down = [
-        peer
-        for peer in status.peers
-        if peer.state != "established" and not baseline.excuses(node, to := router_of(peer.peer), up[to])
-    ]
+    down = []
+    for peer in status.peers:
+        router = router_of(peer.peer)
+        if peer.state != "established" and not baseline.excuses(node, router, up[router]):
+            down.append(peer)
     if not down:
         return ""
     errors = "; ".join(f"{each.peer} ({shown(each.error or each.state, 500)})" for each in down)

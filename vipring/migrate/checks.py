@@ -77,7 +77,10 @@ def of_controllers(cluster: Store, controller: Workload) -> Iterator[str]:
     for ref, pod in controller.pods(cluster).items():
         node = cluster.get(Ref("Node", "", node_of(pod)))
         if node is not None and not is_ready(node) and pod["spec"].get("terminationGracePeriodSeconds") != 0:
-            yield f"{ref} is on a node that is down: first run `kubectl delete pod --force -n {ref.namespace} {ref.name}`"
+            yield (
+                f"{ref} is on a node that is down: "
+                f"first run `kubectl delete pod --force -n {ref.namespace} {ref.name}`"
+            )
 
 
 def of_taints(node: Tree, speaker: Workload) -> Iterator[str]:
@@ -146,7 +149,8 @@ def without_pod(speaker: Workload, spared: int) -> str:
     if speaker.lacking <= spared:
         return ""
     return (
-        f"there is no speaker Pod on {speaker.lacking} of the nodes: see `kubectl get events -n {speaker.ref.namespace}`, "
+        f"there is no speaker Pod on {speaker.lacking} of the nodes: "
+        f"see `kubectl get events -n {speaker.ref.namespace}`, "
         "or name them with --skip-node"
     )
 

@@ -174,7 +174,8 @@ def migrate(
         fail("--files needs --dry-run", 2)
     if not (yes or dry_run or sys.stdin.isatty()):
         fail(
-            "there is no terminal to ask for confirmation: add --yes to begin without it, or --dry-run to see the steps",
+            "there is no terminal to ask for confirmation: "
+            "add --yes to begin without it, or --dry-run to see the steps",
             2,
         )
     skips = skips_of(
@@ -357,7 +358,10 @@ class _Run(msgspec.Struct):
             settings = f", with {_settings(move)}" * bool(move.helm_values)
             then = f" Now upgrade the release to vipring's chart{settings}: see docs/helm.md"
         elif self.to:
-            then = " Now run `helm rollback`, or with Helm 3 `helm upgrade` to MetalLB's chart: see docs/helm.md#the-way-back"
+            then = (
+                " Now run `helm rollback`, or with Helm 3 `helm upgrade` to MetalLB's chart: "
+                "see docs/helm.md#the-way-back"
+            )
         tell(f"done: {'MetalLB' if self.back else 'vipring'} runs.{then}")
         if not (self.back or move.has_reporter):
             tell(

@@ -91,7 +91,12 @@ class Draft:
 
     def delete(self, refs: Iterable[Ref], *, orphan: bool = False, wait: bool = True) -> list[Action]:
         """Return actions that delete each referenced object that exists."""
-        return [Delete(ref, orphan, wait) for ref in refs if self.cluster.pop(ref, None)]
+        actions: list[Action] = []
+        for ref in refs:
+            deleted = self.cluster.pop(ref, None)
+            if deleted:
+                actions.append(Delete(ref, orphan, wait))
+        return actions
 
     def annotate(self, refs: Iterable[Ref], changes_for: Callable[[Tree], Tree]) -> list[Action]:
         """Return patches that apply the annotations from `changes_for` to each referenced object that exists."""
@@ -112,7 +117,7 @@ class Draft:
         actions: list[Action] = []
         for ref, pod in wanted.pods(self.cluster).items():
             if (another or program_in(pod).ours) and revision_of(pod) is None:
-                actions.append(self._labelled(ref, {REVISION: _UNKNOWN}))
+                actions.append(self._put_labels(ref, {REVISION: _UNKNOWN}))
         self.step(f"Label the Pods of {wanted.ref} that are to be replaced", actions)
 
     def _differs(self, wanted: Workload) -> bool:
@@ -120,7 +125,7 @@ class Draft:
         live = self.cluster.get(wanted.ref, wanted.tree)
         return self._from_file and at(live, "spec", "template") != at(wanted.tree, "spec", "template")
 
-    def _labelled(self, ref: Ref, labels: dict[str, str]) -> Patch:
+    def _put_labels(self, ref: Ref, labels: dict[str, str]) -> Patch:
         tree = self.cluster[ref]
         self.cluster[ref] = tree | {
             "metadata": tree["metadata"] | {"labels": tree["metadata"]["labels"] | labels}
@@ -135,7 +140,7 @@ class Draft:
         actions: list[Action] = []
         for ref, tree in of_kind(self.cluster, "Secret", "ConfigMap").items():
             if labelled(tree, {"owner": owner, "name": self._metallb.release}):
-                actions.append(self._labelled(ref, {"owner": next_owner}))
+                actions.append(self._put_labels(ref, {"owner": next_owner}))
         return actions
 
     def give_back(self, fields: list[Action]) -> None:
@@ -171,7 +176,7 @@ class Draft:
         Two controllers must never allocate addresses at once. The step therefore uses the Recreate strategy, unless
         all old and new controllers require the Lease.
         """
-        self.step(f"Replace the controller by {wanted.image}", self._deployment(wanted))
+        self.step(f"Replace the controller by {wanted.image}", self._put_deployment(wanted))
 
     def webhook_server(self, wanted: Workload) -> None:
         """Add the steps that wait for frr-k8s's webhook server, and replace it if it differs from the --to manifest.
@@ -181,11 +186,13 @@ class Draft:
         title = f"Wait for the webhook in {wanted.ref}"
         if self._from_file and FRR_K8S in wanted.ref.name:
             self.label(wanted, controller_in)
-            self.step(f"Replace {wanted.ref}" if self._differs(wanted) else title, self._deployment(wanted))
+            self.step(
+                f"Replace {wanted.ref}" if self._differs(wanted) else title, self._put_deployment(wanted)
+            )
         elif not any(map(is_ready, wanted.pods(self.cluster).values())):
             self.step(title, [Ready(Pods(wanted.ref.namespace, wanted.selector))])
 
-    def _deployment(self, wanted: Workload) -> list[Action]:
+    def _put_deployment(self, wanted: Workload) -> list[Action]:
         pods = wanted.pods(self.cluster).values()
         live = Workload(self.cluster.get(wanted.ref, wanted.tree))
         shared = all(each.requires_lease for each in (wanted, live, *map(controller_in, pods)))
@@ -253,7 +260,8 @@ class Draft:
             return revision_of(pod) != wanted.revision, is_ready(pod) and node not in troubled, node
 
         for ref in sorted(pods, key=sort_key):
-            pod, (old, _, node) = pods[ref], sort_key(ref)
+            pod = pods[ref]
+            old, _, node = sort_key(ref)
             ready: list[Action] = [Ready(_pods(wanted, node), ring, wanted.port if wanted.ours else 0)]
             if self.has_session_states and not wanted.ours:
                 ready.append(Established(self._metallb.frr_configuration(node).namespace, node))

@@ -170,7 +170,7 @@ def prepare(
 
 
 def _ending(cluster: Store, chart: Chart) -> set[Ref]:
-    """Return the Pods that end without a successor: the hook's own, those of disabled components, and those of frr-k8s."""
+    """Return the Pods that end without a successor: those of the hook, of disabled components, and of frr-k8s."""
     disabled = {"speaker", "controller", "reporter"} - chart.workloads.keys()
     names = {f"{chart.fullname}-{part}" for part in disabled}
     speaker = chart.live(cluster, "DaemonSet")
@@ -283,4 +283,7 @@ def _of_frr(cluster: Store, chart: Chart, metallb: MetalLB) -> Iterator[str]:
         )
     for ref, tree in release.frr_daemons(cluster, metallb.speaker).items():
         if release.KEEP in at(tree, "metadata", "annotations").items():
-            yield f"{ref} would stay outside the release, and Helm 3 could not roll back: remove its annotation {release.KEEP[0]}"
+            yield (
+                f"{ref} would stay outside the release, and Helm 3 could not roll back: "
+                f"remove its annotation {release.KEEP[0]}"
+            )

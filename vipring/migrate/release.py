@@ -129,8 +129,9 @@ def _role_of(binding: Tree) -> Ref:
 
 
 def _binding_for(own: Store, kind: str, account: str) -> Tree:
-    """Return the role binding of `kind` that binds `account` to a role in `own` and has the fewest subjects, or an empty
-    dict.
+    """Return the role binding of `kind` that binds `account` to a role in `own` and has the fewest subjects.
+
+    If there is none, return an empty dict.
     """
     bindings = [
         tree

@@ -72,9 +72,15 @@ class Rendered(NamedTuple):
         if wanted.ref != live.ref or not covers(
             *(at(one.tree, "spec", "selector") for one in (live, wanted))
         ):
-            yield f"{self.name}: {wanted.ref} has another name or selector than the running {live.ref}; allowed: a revision of its release"
+            yield (
+                f"{self.name}: {wanted.ref} has another name or selector than the running {live.ref}; "
+                "allowed: a revision of its release"
+            )
         for ref in of_kind(cluster, "BFDProfile") if wanted.mode == "native" else ():
-            yield f"{ref}: MetalLB's native mode would reject the whole configuration: delete it, and its name in the BGPPeers"
+            yield (
+                f"{ref}: MetalLB's native mode would reject the whole configuration: "
+                "delete it, and its name in the BGPPeers"
+            )
 
     def metallb(self, cluster: Store, namespace: str) -> MetalLB:
         """Return the manifest's MetalLB installation, with the Helm ownership metadata of the running speakers."""

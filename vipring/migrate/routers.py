@@ -63,7 +63,8 @@ def notes(cluster: Store, metallb: MetalLB) -> Iterator[str]:
     yield from hold_times(cluster, metallb)
     if silent := [name for name, spec in _peers(cluster).items() if "enableGracefulRestart" not in spec]:
         yield (
-            f"BGPPeer {few(silent)}: vipring offers graceful restart, so routers keep a stopped speaker's routes for up to 20 s. "
+            f"BGPPeer {few(silent)}: vipring offers graceful restart, "
+            "so routers keep a stopped speaker's routes for up to 20 s. "
             "`enableGracefulRestart: false` keeps MetalLB's behaviour"
         )
 
@@ -74,7 +75,8 @@ def hold_times(cluster: Store, metallb: MetalLB) -> Iterator[str]:
     untimed = [name for name, spec in peers.items() if not spec.keys() & {"holdTime", "keepaliveTime"}]
     if untimed and metallb.mode != "native":
         yield (
-            f"BGPPeer {few(untimed)}: the default hold time falls from FRR's 180 s to 90 s, which a router's minimum may refuse. "
+            f"BGPPeer {few(untimed)}: "
+            "the default hold time falls from FRR's 180 s to 90 s, which a router's minimum may refuse. "
             "`holdTime: 180s` keeps it"
         )
 
@@ -98,7 +100,10 @@ def passwords(cluster: Store, metallb: MetalLB) -> Iterator[str]:
         secret = cluster.get(Ref("Secret", metallb.namespace, at(peer, "passwordSecret").get("name", "")), {})
         stored = base64.b64decode(at(secret, "data").get("password", "")).decode(errors="replace")
         if differs_in_frr(key_of(peer.get("password") or stored)):
-            yield f"BGPPeer {name}: its password begins or ends with a space, which FRR drops and vipring keeps: delete the space"
+            yield (
+                f"BGPPeer {name}: its password begins or ends with a space, "
+                "which FRR drops and vipring keeps: delete the space"
+            )
 
 
 def _beside_frr_k8s(cluster: Store, metallb: MetalLB) -> Iterator[str]:
@@ -115,12 +120,14 @@ def _beside_frr_k8s(cluster: Store, metallb: MetalLB) -> Iterator[str]:
             shared = any(_same_session(peer, each) for each in _neighbors(tree))
             if shared and nodes & _selected(cluster, peer.get("nodeSelectors") or [{}]):
                 yield (
-                    f"{ref} and BGPPeer {name} both peer with {shown(_router(peer))}, which takes one session from each address: "
+                    f"{ref} and BGPPeer {name} both peer with {shown(_router(peer))}, "
+                    "which takes one session from each address: "
                     "remove one of them, or give each a source address of its own"
                 )
     if with_bfd := [name for name, peer in peers.items() if peer.get("bfdProfile")]:
         yield (
-            f"BGPPeer {few(with_bfd)}: spec.bfdProfile: frr-k8s stays and keeps the ports of BFD, so vipring cannot use them: "
+            f"BGPPeer {few(with_bfd)}: spec.bfdProfile: "
+            "frr-k8s stays and keeps the ports of BFD, so vipring cannot use them: "
             "remove the field first"
         )
 

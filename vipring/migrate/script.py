@@ -122,7 +122,7 @@ class Script:
             ),
             pod=self._pods("get", pods, "-o", "jsonpath={.items[*].metadata.name}"),
             raw=f'{self._line("get", "--raw")} "{proxy}"',
-            expected=self._text(_expected(items, self.baseline)),
+            expected=self._store_text(_expected(items, self.baseline)),
             program=shlex.quote(_MISSING),
         )
         # Omit the wait for readiness if the migration tolerates that all of the node's BGP sessions are down, because
@@ -148,7 +148,7 @@ class Script:
         ]
         return "\n".join([*waits, f"sleep {STEADY_S:g}"] if waits else ["true"])
 
-    def _text(self, text: str) -> str:
+    def _store_text(self, text: str) -> str:
         """Return a shell expression that expands to `text`: a literal, or `$(cat FILE)`. Equal texts share a file."""
         if self.directory is None:
             return shlex.quote(text)

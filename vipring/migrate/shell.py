@@ -497,7 +497,7 @@ class Cluster:
         pod = next((each for each in pods if each.ready), pods[0])
         if not pod.ready and (why := checks.hopeless(pods)):
             raise MigrateError(why)
-        status = await self._status(pod, wanted.port)
+        status = await self._fetch_status(pod, wanted.port)
         if status and (down := announcements.sessions_down(status, wanted.pods.node, self._baseline)):
             return down
         if not pod.ready:
@@ -507,13 +507,16 @@ class Cluster:
             # tolerated, because the sessions that the migration requires were already checked above.
             if not status or (status.not_ready_code or codes.unready_by_text(why)) != Unready.NO_SESSION:
                 detail = f" ({shown(why.strip(), 500)})" if why else ""
-                return f"Pod {name} is not ready{detail}: see `kubectl describe pod -n {self._namespace} {name}`, and its log"
+                return (
+                    f"Pod {name} is not ready{detail}: "
+                    f"see `kubectl describe pod -n {self._namespace} {name}`, and its log"
+                )
         if status is None:
             return ""
         missing = set(wanted.ring) - {each.name for each in status.ring.members if each.state == "alive"}
         return f"the ring of the speaker on {status.node} lacks {few(sorted(missing))}" if missing else ""
 
-    async def _status(self, pod: RunningPod, port: int) -> SpeakerStatus | None:
+    async def _fetch_status(self, pod: RunningPod, port: int) -> SpeakerStatus | None:
         """Fetch a speaker's status. Return None if `port` is 0, or the Pod is terminating or does not respond."""
         if not port or pod.metadata.deletion_timestamp:
             return None

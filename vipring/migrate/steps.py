@@ -37,7 +37,7 @@ class Create:
 
 @dataclass(frozen=True, slots=True)
 class HandOver:
-    """Transfer the fields that a migration wrote to the field manager `successor`, or disown them if `successor` is empty."""
+    """Transfer the fields that a migration wrote to the field manager `successor`, or disown them if that is empty."""
 
     ref: Ref
     successor: str

@@ -235,7 +235,8 @@ def converted(old: Workload, shipped: Workload, image: str | None, notes: list[s
 
     Settings that are changed or dropped are described in `notes`. Raises MigrateError.
     """
-    new, shipped = Workload(bare(old.tree)), Workload(deepcopy(shipped.tree))
+    new = Workload(bare(old.tree))
+    shipped = Workload(deepcopy(shipped.tree))
     messages: list[str] = []
     at(new.tree, "metadata", "annotations").pop(LAST_APPLIED, None)
     if image or old.ours:
@@ -243,7 +244,8 @@ def converted(old: Workload, shipped: Workload, image: str | None, notes: list[s
     revision = hashlib.sha256(msgspec.json.encode(shipped.tree)).hexdigest()[:10]
     meta = new.tree["spec"]["template"]["metadata"]
     for key, value in shipped.tree["spec"]["template"]["metadata"]["labels"].items():
-        if meta["labels"].setdefault(key, value) != value:
+        meta["labels"].setdefault(key, value)
+        if meta["labels"][key] != value:
             messages.append(f"its Pods keep their label {key}, so `vipring members` and `explain` need --url")
     meta["labels"][REVISION] = revision
 
@@ -405,7 +407,8 @@ def _environment(new: Workload, shipped: Workload) -> None:
 
 
 def _ports(new: Workload, shipped: Workload) -> None:
-    http, ring = new.setting("port"), new.setting("ml-bindport", "METALLB_ML_BIND_PORT")
+    http = new.setting("port")
+    ring = new.setting("ml-bindport", "METALLB_ML_BIND_PORT")
     new.container["ports"] = []
     for port in shipped.container["ports"]:
         of_ring = port["name"].startswith("memberlist")

@@ -58,8 +58,10 @@ def _released(present: Tree, manifest: Tree) -> Tree:
         and isinstance(fields := each.get("fieldsV1"), dict)
     ]
     managers.sort(key=lambda each: (_owned(manifest, each[0]), each[1]))
-    own, server_side = managers.pop() if managers else ({}, False)
-    return _without(present, own, [fields for fields, _ in managers]) if server_side else present
+    if not managers:
+        return present
+    *others, (own, server_side) = managers
+    return _without(present, own, [fields for fields, _ in others]) if server_side else present
 
 
 def _owned(tree: Tree, fields: Tree) -> int:
@@ -96,7 +98,8 @@ def _merged(present: Tree, wanted: Tree, before: Tree) -> Tree:
     """
     kept = {key: value for key, value in present.items() if key in wanted or key not in before}
     for key, value in wanted.items():
-        old, last = kept.get(key), before.get(key)
+        old = kept.get(key)
+        last = before.get(key)
         if isinstance(value, dict) and isinstance(old, dict):
             kept[key] = _merged(old, value, last if isinstance(last, dict) else {})
         else:

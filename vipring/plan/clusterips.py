@@ -48,14 +48,16 @@ def after_change(present: Tree, tree: Tree) -> Tree:
 
     `present` is the Service before the update.
     """
-    before, spec = present.get("spec"), tree.get("spec")
+    before = present.get("spec")
+    spec = tree.get("spec")
     if not isinstance(before, dict) or not isinstance(spec, dict):
         return tree
     if "ipFamilyPolicy" in before:
         # The API server keeps the old ipFamilyPolicy if an update omits the field.
         spec = {"ipFamilyPolicy": before["ipFamilyPolicy"], **spec}
         tree = {**tree, "spec": spec}
-    policy, ips = spec.get("ipFamilyPolicy"), spec.get("clusterIPs")
+    policy = spec.get("ipFamilyPolicy")
+    ips = spec.get("clusterIPs")
     if (
         policy in (None, before.get("ipFamilyPolicy"))
         or not isinstance(ips, list)

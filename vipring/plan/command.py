@@ -84,7 +84,8 @@ Home = Annotated[
     typer.Option(
         "--namespace",
         "-n",
-        help=f"The namespace of the controller and speakers (default: auto-detected with --live, otherwise {NAMESPACE}).",
+        help="The namespace of the controller and speakers "
+        f"(default: auto-detected with --live, otherwise {NAMESPACE}).",
     ),
 ]
 
@@ -119,7 +120,8 @@ def plan(
         typer.Option(
             "--members",
             metavar="NODE,...",
-            help="Nodes with a live speaker (default: the nodes of the speaker pods, or all Nodes if there are no such pods).",
+            help="Nodes with a live speaker "
+            "(default: the nodes of the speaker pods, or all Nodes if there are no such pods).",
         ),
     ] = None,
     order: Annotated[
@@ -133,7 +135,8 @@ def plan(
         bool,
         typer.Option(
             "--ignore-exclude-lb",
-            help="Let nodes labelled exclude-from-external-load-balancers announce addresses, as manifests/vipring.yaml does.",
+            help="Let nodes labelled exclude-from-external-load-balancers announce addresses, "
+            "as manifests/vipring.yaml does.",
         ),
     ] = False,
     as_json: Json = False,
@@ -252,7 +255,7 @@ def convert(
     where, namespace = _cluster(kubeconfig, context, namespace) if live else (None, namespace)
     objects = load(_documents(files, where))
     names = {each.metadata.name for each in objects.config_maps.values()}
-    name = names.pop() if len(names) == 1 and not live else installed(objects.pods.values()).config_name
+    name = next(iter(names)) if len(names) == 1 and not live else installed(objects.pods.values()).config_name
     chosen = chosen_config(objects, name or CONFIG_NAME, namespace, required=True)
     if objects.errors or chosen.config_map is None:
         fail([*objects.errors, *chosen.errors][0])

@@ -79,8 +79,9 @@ def chosen_config(
         remarks: tuple[str, ...] = ()
         if name in found and _holds_pools(found[name]):
             remarks = (
-                f"ConfigMap {name} without a namespace does not count: kubectl would put it into its present namespace, and "
-                f"controller and speakers read {usual}",
+                f"ConfigMap {name} without a namespace does not count: "
+                "kubectl would put it into its present namespace, "
+                f"and controller and speakers read {usual}",
             )
         return Chosen(found[usual], home, objects.places.get(usual), remarks=remarks)
     # Check the content, because unrelated programs may have a ConfigMap of the same name.
@@ -110,11 +111,15 @@ def _elsewhere(objects: Objects, key: str) -> Chosen:
     namespace = config_map.metadata.namespace
     if namespace:
         remark = (
-            f"ConfigMap {name} is in namespace {shown(namespace)}: this plan holds if controller and speakers run there too; the "
-            f"manifest has them in {NAMESPACE}, and they read no other namespace"
+            f"ConfigMap {name} is in namespace {shown(namespace)}: "
+            "this plan holds if controller and speakers run there too; "
+            f"the manifest has them in {NAMESPACE}, and they read no other namespace"
         )
     else:
-        remark = f"ConfigMap {name} names no namespace: {NAMESPACE} is assumed, where the manifest has controller and speakers"
+        remark = (
+            f"ConfigMap {name} names no namespace: "
+            f"{NAMESPACE} is assumed, where the manifest has controller and speakers"
+        )
     return Chosen(config_map, namespace or NAMESPACE, objects.places.get(key), remarks=(remark,))
 
 
@@ -134,8 +139,9 @@ def _misnamed(objects: Objects, name: str) -> str:
         if each.metadata.name != name and _holds_pools(each):
             other = shown(each.metadata.name)
             return (
-                f". ConfigMap {shown(key)} holds a configuration under another name, as MetalLB's Helm chart gives it: rename it "
-                f"to {name}, or give controller and speakers the flag --config={other}"
+                f". ConfigMap {shown(key)} holds a configuration under another name, "
+                "as MetalLB's Helm chart gives it: "
+                f"rename it to {name}, or give controller and speakers the flag --config={other}"
             )
     return ""
 
@@ -156,8 +162,8 @@ def refusal_while_in_use(objects: Objects, config: Config, lb_class: str | None 
     if (refusal := refusal_for(config, users)) is None:
         return None
     return (
-        f"{refusal.error}: the controller that gave this address refuses the configuration while it runs and the address is "
-        "in use; after a restart, it gives the Service another address"
+        f"{refusal.error}: the controller that gave this address refuses the configuration while it runs "
+        "and the address is in use; after a restart, it gives the Service another address"
     )
 
 

@@ -38,7 +38,8 @@ def converted(config: Config, namespace: str) -> tuple[list[Tree], list[str]]:
     automatic = [_name(pool.name) for pool in config.pools if pool.auto_assign]
     if automatic != sorted(automatic):
         writer.notes.append(
-            "new Services get addresses from the pools in the order of their names: set serviceAllocation.priority for another order"
+            "new Services get addresses from the pools in the order of their names: "
+            "set serviceAllocation.priority for another order"
         )
     if secret := [name for name, tree in writer.made[kinds.PEER].items() if "password" in tree["spec"]]:
         writer.notes.append(
@@ -84,6 +85,9 @@ class _Writer:
         return name
 
     def peer(self, peer: Peer) -> None:
+        profile_name = ""
+        if peer.bfd is not None:
+            profile_name = self._add_profile(peer.bfd)
         spec = specs.PeerSpec(
             my_asn=peer.my_asn,
             peer_asn=peer.peer_asn,
@@ -95,7 +99,7 @@ class _Writer:
             router_id=str(peer.router_id or ""),
             node_selectors=() if Selector() in peer.node_selectors else _selectors(peer.node_selectors),
             password=peer.password,
-            bfd_profile=self._profile(peer.bfd) if peer.bfd is not None else "",
+            bfd_profile=profile_name,
             ebgp_multi_hop=peer.multihop,
             dual_stack_address_family=True,
         )
@@ -107,7 +111,7 @@ class _Writer:
         )
         self.add(kinds.PEER, spec, annotations={nexthops.ANNOTATION: text} if text else None)
 
-    def _profile(self, profile: BfdProfile) -> str:
+    def _add_profile(self, profile: BfdProfile) -> str:
         if profile not in self._profiles:
             spec = specs.BfdSpec(
                 receive_interval=profile.receive_interval_ms,
@@ -129,7 +133,8 @@ class _Writer:
             )
         if name != pool.name:
             self.notes.append(
-                f'pool {quoted(pool.name)} becomes "{name}": Services that ask for the old name lose their address until they ask for the new one'
+                f'pool {quoted(pool.name)} becomes "{name}": '
+                "Services that ask for the old name lose their address until they ask for the new one"
             )
         spec = specs.PoolSpec(
             tuple(pool.ranges()),

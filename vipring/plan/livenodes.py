@@ -46,11 +46,13 @@ def live_speakers(pods: Collection[RunningPod], nodes: Mapping[str, PlacedNode])
         remarks.append(f"{named_with}: manifests/vipring.yaml puts no speaker there; {_MEMBERS}")
     if silent:
         remarks.append(
-            f"Kubernetes hears nothing from {few(silent)} (Ready is Unknown): the plan counts no speaker there; {_MEMBERS}"
+            f"Kubernetes hears nothing from {few(silent)} (Ready is Unknown): "
+            f"the plan counts no speaker there; {_MEMBERS}"
         )
     if unready:
         remarks.append(
-            f"the speaker on {few(unready)} is not ready: the plan counts it as alive, though it may be unable to own addresses; "
+            f"the speaker on {few(unready)} is not ready: "
+            "the plan counts it as alive, though it may be unable to own addresses; "
             f"{_MEMBERS}"
         )
     if pods and not running:

@@ -47,11 +47,15 @@ def mistake(kind: str, tree: Tree) -> str | None:
     if not kind:
         if "configInline" in tree:
             return (
-                "configInline is a value of MetalLB's Helm chart: write what it holds into a ConfigMap, under data.config, "
+                "configInline is a value of MetalLB's Helm chart: "
+                "write what it holds into a ConfigMap, under data.config, "
                 "as in manifests/example-config.yaml"
             )
         if FIELDS & tree.keys():
-            return "a bare configuration: it has to be in a ConfigMap, under data.config, as in manifests/example-config.yaml"
+            return (
+                "a bare configuration: it has to be in a ConfigMap, "
+                "under data.config, as in manifests/example-config.yaml"
+            )
         return "no kind: every Kubernetes object has one"
     if in_group(tree):
         return misnamed(kind, tree) or _no_text(tree)

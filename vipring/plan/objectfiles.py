@@ -101,7 +101,8 @@ class Objects:
             problem = mistake(kind, item)
             if problem is None and _is_taken(kind, item):
                 try:
-                    self._store(kind, self._applied(kind, item), where)
+                    applied_tree = self._apply(kind, item)
+                    self._store(kind, applied_tree, where)
                 except msgspec.ValidationError as error:
                     problem = in_words(str(error))
             if problem is not None:
@@ -113,8 +114,8 @@ class Objects:
         served = {piece.service_key for piece in self.slices.values()}
         yield from (_as_slice(each) for key, each in self.endpoints.items() if key not in served)
 
-    def _applied(self, kind: str, tree: Tree) -> Tree:
-        """Return the object that the cluster would store after `kubectl apply` of the document `tree`."""
+    def _apply(self, kind: str, tree: Tree) -> Tree:
+        """Record and return the object that the cluster would store after `kubectl apply` of the document `tree`."""
         meta = part(tree, "metadata")
         key = kind, str(meta.get("namespace") or _NAMESPACES.get(kind, "")), str(meta.get("name"))
         present = self._trees.get(key)
@@ -218,7 +219,8 @@ def _trees(text: str) -> Iterator[tuple[object, _Twice | None]]:
             return
     loader = _Loader(text)
     while loader.check_data():
-        yield loader.get_data(), loader.first_twice()
+        tree = loader.get_data()
+        yield tree, loader.take_duplicate()
 
 
 _JSON: Final = json.JSONDecoder()
@@ -270,7 +272,7 @@ class _Loader(FileLoader):
                 keys.add(key.value)
         super().flatten_mapping(node)
 
-    def first_twice(self) -> _Twice | None:
+    def take_duplicate(self) -> _Twice | None:
         """Return the first duplicate key of the document just read, and reset the state for the next one."""
         twice = self._twice
         self._twice = None

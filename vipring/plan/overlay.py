@@ -51,7 +51,8 @@ def overlaid(present: Objects, changed: Objects, plan: Callable[[Objects], PlanR
     unknown = (before.refused and not before.details.stored) or before.bgp_refused
     if unknown and not (after.refused or after.bgp_refused):
         after.remarks.append(
-            "the present configuration is refused, and no object shows the last good one: what runs may differ from BEFORE"
+            "the present configuration is refused, and no object shows the last good one: "
+            "what runs may differ from BEFORE"
         )
     return after
 
@@ -84,10 +85,12 @@ def _changes(before: PlanResult, after: PlanResult) -> Iterator[Change]:
         for peer, routes in peers.items()
         if routes != other.routes.get(node, {}).get(peer, ())
     }
-    old, new = _routes(before, differing), _routes(after, differing)
+    old = _routes(before, differing)
+    new = _routes(after, differing)
     for key in old | new:
         if old.get(key) != new.get(key):
-            were, are = list(old.get(key, ())), list(new.get(key, ()))
+            were = list(old.get(key, ()))
+            are = list(new.get(key, ()))
             yield Change("attributes" if were == are else "route", key, were, are)
 
 

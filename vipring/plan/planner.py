@@ -378,7 +378,8 @@ def _add_controller_messages(
         for key in headless
     ]
     errors += [
-        f"{shown(key)}: the API server refuses two ipFamilies without ipFamilyPolicy PreferDualStack or RequireDualStack"
+        f"{shown(key)}: "
+        "the API server refuses two ipFamilies without ipFamilyPolicy PreferDualStack or RequireDualStack"
         for key, service in sorted(objects.services.items())
         if len(service.spec.ip_families) > 1 and service.spec.ip_family_policy in (None, "SingleStack")
     ]
@@ -454,12 +455,18 @@ def _order_warnings(mode: CompatibilityMode) -> list[str]:
     They explain why MetalLB v0.9's algorithm was selected automatically, and name the speaker Pods whose algorithm is
     unknown or contradicts --order.
     """
-    because = [f"the order of election is {mode.order}: {mode.because}"]
-    return [
-        *(because if mode.order is Order.V09 and not mode.given else ()),
-        *(f"{one}: that does not show which order of election it follows, so give --order" for one in mode.unread),
-        *(f"{one}, but --order={mode.order} was given: some addresses would have no owner or two" for one in mode.against),
-    ]  # fmt: skip
+    warnings = []
+    if mode.order is Order.V09 and not mode.given:
+        warnings.append(f"the order of election is {mode.order}: {mode.because}")
+    warnings += [
+        f"{speaker}: that does not show which order of election it follows, so give --order"
+        for speaker in mode.unread
+    ]
+    warnings += [
+        f"{speaker}, but --order={mode.order} was given: some addresses would have no owner or two"
+        for speaker in mode.against
+    ]
+    return warnings
 
 
 def _decide(

@@ -117,7 +117,10 @@ def in_group(tree: Tree) -> bool:
 def misnamed(kind: str, tree: Tree) -> str | None:
     """Why the API server would refuse an object of `metallb.io` before it looks at the values of `spec`."""
     if kind == "AddressPool":
-        return "MetalLB removed this kind in 0.14, and vipring does not read it: write an IPAddressPool and an advertisement"
+        return (
+            "MetalLB removed this kind in 0.14, and vipring does not read it: "
+            "write an IPAddressPool and an advertisement"
+        )
     if kind not in KINDS:
         return f"kind {quoted(kind, only_ascii=True)} must be one of {', '.join(each.name for each in CONFIGURING)}"
     allowed = [f"{GROUP}/{version}" for version in KINDS[kind].versions]

@@ -84,7 +84,8 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
     errors = [f"{shown(files[each.kind, each.name].file)}: {each.line}" for each in sources.verdict().errors]
     if isinstance(reading.found, Refusal) and reading.found.stored:
         remarks.append(
-            f"this plan shows the last valid pools and L2Advertisements: processes that start take them from ConfigMap {lastvalid.NAME}"
+            "this plan shows the last valid pools and L2Advertisements: "
+            f"processes that start take them from ConfigMap {lastvalid.NAME}"
         )
     elif sources.needs_stored and sources.stored_error:
         remarks.append(f"the stored last valid pools cannot be used: {sources.stored_error}")

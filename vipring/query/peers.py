@@ -58,7 +58,9 @@ def peers(
     node: str | None = typer.Option(None, "--node", help="Show only the sessions of this node."),
     as_json: Json = False,
 ) -> None:
-    """List the BGP sessions of all nodes, with their state, time in that state, last error and number of advertised routes.
+    """List the BGP sessions of all nodes.
+
+    Each is shown with its state, the time in that state, its last error and the number of advertised routes.
 
     Exit 1 when a session is not established, or is missing because the configuration was rejected or a speaker does not
     respond. Also exit 1 when addresses need BGP and no router receives their routes.

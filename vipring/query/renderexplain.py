@@ -35,8 +35,9 @@ def show_route(
     known: Routing | None = None,
     foreign: Collection[str] = (),
 ) -> None:
-    """One address that is announced by BGP: by which nodes, what `node` sends its peers, and why other nodes send nothing.
+    """Print one address that is announced by BGP.
 
+    The lines say which nodes announce it, what `node` sends its peers, and why other nodes send nothing.
     `foreign` nodes run MetalLB's speaker.
     """
     count = f"{len(route.nodes)} nodes" if len(route.nodes) != 1 else "1 node"

@@ -142,7 +142,8 @@ def _moments(seen: Mapping[str, str], *, of: int | None = None) -> str:
     if len(ordered) <= FEW:
         history = ", ".join(f"{who} {_time(ts)}" for who, ts in ordered)
     else:
-        (first, begun), (last, ended) = ordered[0], ordered[-1]
+        (first, begun) = ordered[0]
+        (last, ended) = ordered[-1]
         history = f"first {first} {_time(begun)}, last {last} {_time(ended)}"
     return f"{of or len(ordered)}: {history}"
 

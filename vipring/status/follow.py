@@ -44,8 +44,10 @@ def once(
             first = next(
                 each for each in known.findings if each.severity != "note" or CATALOG[each.id].passing
             )
-            if printed != (line := shown(f"waiting: {first.id}: {first.object}: {first.cause}", 500)):
-                tell(printed := line)
+            line = shown(f"waiting: {first.id}: {first.object}: {first.cause}", 500)
+            if line != printed:
+                tell(line)
+                printed = line
             return False
         if as_json:
             print_json(known)

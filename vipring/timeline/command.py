@@ -79,7 +79,8 @@ def timeline(
     if since is not None:
         if not (seconds := duration(since)) or seconds > MAX_SINCE_S:
             fail(
-                f"--since: {quoted(since)} is not a duration; allowed: {DURATIONS_ALLOWED}, up to 8760h; --since-time takes a time",
+                f"--since: {quoted(since)} is not a duration; "
+                f"allowed: {DURATIONS_ALLOWED}, up to 8760h; --since-time takes a time",
                 2,
             )
         window = window._replace(start_ago_s=seconds)

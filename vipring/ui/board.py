@@ -75,7 +75,7 @@ class _Slot:
 class Board:
     """The document cache between the cluster pollers and the browser tabs.
 
-    Pollers await `wanted` and store documents with `post`. Tabs long-poll `news`. `inspector` serves the details of
+    Pollers await `wanted` and store documents with `post`. Tabs call `wait_for_news`. `inspector` serves details of
     addresses and nodes in the latest overview.
     """
 
@@ -112,8 +112,11 @@ class Board:
         while (left_s := self._wanted_until - time.monotonic()) > 0:  # noqa: ASYNC110 - a deadline that moves
             await anyio.sleep(left_s)
 
-    async def news(self, known: Mapping[str, str]) -> News:
-        """Answer a long poll with the documents that differ from the `known` revisions, waiting up to HOLD_S for one."""
+    async def wait_for_news(self, known: Mapping[str, str]) -> News:
+        """Answer a long poll with the documents that differ from the `known` revisions.
+
+        If none differs, wait up to HOLD_S for a change.
+        """
         self._wanted_until = time.monotonic() + HOLD_S + IDLE_S
         self._asked.set()
         self._asked = anyio.Event()

@@ -30,7 +30,10 @@ NODE: Final = "node"
 AGAIN_S: Final = 1.0
 ASKED_PER_S: Final = 10.0
 """The limit on speaker queries per second for one open detail view. Its refresh interval grows to stay within it."""
-_NOT_ASKED: Final = f"Ranks after the first {RANKED}, excluded nodes, routes and relay groups need a running speaker's answer."
+_NOT_ASKED: Final = (
+    f"Ranks after the first {RANKED}, excluded nodes, "
+    "routes and relay groups need a running speaker's answer."
+)
 
 
 class Section(msgspec.Struct, frozen=True):

@@ -21,7 +21,8 @@ HISTORY_S: Final = 86400.0
 class TimelineRow(msgspec.Struct, frozen=True, kw_only=True):
     """One entry of the web page's timeline.
 
-    The page's search box matches against `names`. `moved` has the addresses that left a node or became unannounced in this event.
+    The page's search box matches against `names`. `moved` has the addresses that left a node or became unannounced in
+    this event.
     """
 
     at: float

@@ -76,7 +76,7 @@ def application(board: Board) -> ASGIApp:
             return PlainTextResponse("requests from other sites are not allowed\n", 403)
         asked = request.query_params
         if path == NEWS:
-            return _json(await board.news(asked))
+            return _json(await board.wait_for_news(asked))
         subject = next((each for each in (ADDRESS, NODE) if each in asked), None)
         if subject is None:
             return PlainTextResponse(f"a parameter is missing; allowed: {ADDRESS}, {NODE}\n", 400)

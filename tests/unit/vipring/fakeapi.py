@@ -1,4 +1,7 @@
-"""An API server of nothing but the pods of speakers and controller, of which some answer, some refuse, some hang and some cut the connection."""
+"""An API server of nothing but the pods of speakers and controller.
+
+Some of them answer, some refuse, some hang and some cut the connection.
+"""
 
 from __future__ import annotations
 

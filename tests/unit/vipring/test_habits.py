@@ -109,8 +109,17 @@ def test_every_finding_has_an_entry_whose_links_can_be_followed():
 
 @pytest.mark.parametrize(
     ("text", "seconds"),
-    [("2d", 172800), ("1d12h", 129600), ("1h30m", 5400), ("10 min", 600), ("1 0m", None), ("d", None), ("1dd", None), ("", None)],
-)  # fmt: skip
+    [
+        ("2d", 172800),
+        ("1d12h", 129600),
+        ("1h30m", 5400),
+        ("10 min", 600),
+        ("1 0m", None),
+        ("d", None),
+        ("1dd", None),
+        ("", None),
+    ],
+)
 def test_a_duration_may_have_days(text, seconds):
     assert duration(text) == seconds
 

@@ -58,7 +58,8 @@ def answering(answer, delay_s=0.0):
     client = SimpleNamespace(asked=[], open=0, peak=0)
 
     async def get(path, _model, **_params):
-        client.asked.append(node := path.partition("speaker-")[2].partition(":")[0])
+        node = path.partition("speaker-")[2].partition(":")[0]
+        client.asked.append(node)
         client.open += 1
         client.peak = max(client.peak, client.open)
         async with server:
@@ -97,7 +98,12 @@ def test_the_checks_do_not_read_all_answers_again_for_each_node_that_has_left(mo
 
     calls = []
     heard = Snapshot.heard
-    monkeypatch.setattr(Snapshot, "heard", lambda self: calls.append(1) or heard(self))
+
+    def count_call(snapshot):
+        calls.append(1)
+        return heard(snapshot)
+
+    monkeypatch.setattr(Snapshot, "heard", count_call)
     assert passes(25) == passes(1)
 
 
@@ -205,7 +211,8 @@ def test_only_the_owner_can_tell_that_an_address_has_no_relay_group(speakers, li
 
 async def test_the_page_asks_a_sample_of_the_nodes_that_route_an_address():
     cluster = Cluster(100, 1, routed=1)
-    (row,), known = cluster.rows, cluster.snapshot()
+    (row,) = cluster.rows
+    known = cluster.snapshot()
     route = RouteStatus(row.address, row.services, tuple(NODES), True)
     client = answering(lambda node: replace(cluster.status(node, TABLE), routes=(route,)))
     details = await Inspector(known, overview(known), client=client).details(ADDRESS, row.address)
@@ -218,9 +225,9 @@ async def test_a_tab_gets_the_progress_until_there_is_a_document(monkeypatch):
     monkeypatch.setattr("vipring.ui.board.HOLD_S", 0)
     board = Board(About(source="lab", namespace="metallb-system"))
     board.progress(OVERVIEW, "a step")
-    assert (await board.news({})).progress == {OVERVIEW: "a step"}
+    assert (await board.wait_for_news({})).progress == {OVERVIEW: "a step"}
     board.post(OVERVIEW, {}, good_for_s=1)
-    assert (await board.news({})).progress == {}
+    assert (await board.wait_for_news({})).progress == {}
 
 
 def test_the_commands_and_the_relay_agree_on_which_clusters_are_large():
@@ -280,10 +287,12 @@ def test_the_speakers_are_asked_while_a_list_hangs():
         steps = {}
         cluster = Cluster(100)
         client = answering(cluster.status)
-        client.shown, client.list = "lab", lambda *_, **__: anyio.sleep_forever()
+        client.shown = "lab"
+        client.list = lambda *_, **__: anyio.sleep_forever()
         async with anyio.create_task_group() as tasks:
             reader = Collector(Where(), client, tasks)
-            reader._list_pods = reader._list_services = anyio.lowlevel.checkpoint
+            reader._list_pods = anyio.lowlevel.checkpoint
+            reader._list_services = anyio.lowlevel.checkpoint
             reader._speakers = {each.pod.name: each for each in cluster.snapshot().speakers}
             known = await reader.snapshot(lambda step: steps.setdefault(step, anyio.current_time() - began))
         assert steps["asking the Pods: 0 of 100"] == pytest.approx(HEAD_START_S, abs=0.1)

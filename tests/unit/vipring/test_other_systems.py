@@ -192,7 +192,10 @@ from vipring.drill.connections import OpenConnections
 from vipring.drill.target import DrillPort
 for port in map(int, sys.argv[1:]):
     way_in = DrillPort(protocol="TCP", port=port)
-    with Client("127.0.0.1", way_in, rate=100, forget=True, timeout_s=10) as client, OpenConnections("127.0.0.1", way_in) as held:
+    with (
+        Client("127.0.0.1", way_in, rate=100, forget=True, timeout_s=10) as client,
+        OpenConnections("127.0.0.1", way_in) as held,
+    ):
         held.open()
         while len(client.snapshot().ended) < 3:
             time.sleep(0.01)

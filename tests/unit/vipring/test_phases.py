@@ -1,4 +1,7 @@
-"""In every phase of a claim /status and `vipring explain` say the same: from the responder's words to the printed line."""
+"""In every phase of a claim, /status and `vipring explain` say the same.
+
+The tests go from the responder's messages to the printed line.
+"""
 
 from __future__ import annotations
 

@@ -22,7 +22,9 @@ from vipring.query.ringhistory import Timeline, at, rebuild
 NODES = [
     f"worker-{number:03}.rack-{number // 20:02}.hall-1.cluster.example.internal" for number in range(200)
 ]
-VICTIM, LATE, CUT_OFF = NODES[7], NODES[11], NODES[150]
+VICTIM = NODES[7]
+LATE = NODES[11]
+CUT_OFF = NODES[150]
 
 WIDTHS = pytest.mark.parametrize("width", [80, 200])
 

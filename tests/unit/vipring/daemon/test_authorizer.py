@@ -24,7 +24,9 @@ PROMETHEUS = "198.18.0.1"
 def ask(authorizer, token, now, result, client=PROMETHEUS):
     """The verdict, and whether it took a review."""
     found = authorizer.request(token, client, now)
-    return (authorizer.reviewed(token, result, now), True) if found is Review.START else (found, False)
+    if found is not Review.START:
+        return found, False
+    return authorizer.finish_review(token, result, now), True
 
 
 @pytest.mark.parametrize(
@@ -48,7 +50,7 @@ def test_requests_with_one_token_share_a_review_and_only_a_few_are_in_flight():
     found = [authorizer.request(b"%d" % number, str(number), 0) for number in range(MAX_REVIEWS + 1)]
     assert found == [Review.START] * MAX_REVIEWS + [AuthResult.THROTTLED]
     assert authorizer.request(b"0", "other", 0) is Review.JOIN
-    authorizer.reviewed(b"0", AuthResult.UNAUTHENTICATED, 0)
+    authorizer.finish_review(b"0", AuthResult.UNAUTHENTICATED, 0)
     assert authorizer.request(GOOD, PROMETHEUS, 0) is Review.START
 
 
@@ -105,7 +107,7 @@ def test_a_flood_does_not_lock_out_the_next_token_of_a_known_address(reviews_end
     for number in range(100):
         token = b"%d" % number
         if authorizer.request(token, f"198.18.1.{number}", 30.0) is Review.START and reviews_end:
-            authorizer.reviewed(token, AuthResult.UNAUTHENTICATED, 30.0)
+            authorizer.finish_review(token, AuthResult.UNAUTHENTICATED, 30.0)
     assert authorizer.request(b"rotated", "198.18.0.2", 30.0) is AuthResult.THROTTLED
     found = [authorizer.request(b"rotated %d" % number, PROMETHEUS, 30.0) for number in range(9)]
     assert found.count(Review.START) == REVIEWS_OF_CLIENT.burst

@@ -154,7 +154,8 @@ def test_ianas_cipher_suites_become_openssls():
 
 @pytest.mark.system
 async def test_the_tls_flags_decide_who_can_connect():
-    old, other_curve = unverified(ssl.TLSVersion.TLSv1_2), unverified()
+    old = unverified(ssl.TLSVersion.TLSv1_2)
+    other_curve = unverified()
     other_curve.set_ecdh_curve("secp384r1")
     async with serving() as port:
         await handshake(port, other_curve)
@@ -205,8 +206,13 @@ async def test_a_busy_port_is_one_line_and_is_opened_once_it_is_free(monkeypatch
     tries = []
     listen = https.listen
     registry = CollectorRegistry()
+
+    def note_and_listen(*place):
+        tries.append(place)
+        return listen(*place)
+
     monkeypatch.setattr(https, "RETRY_S", 0.01)
-    monkeypatch.setattr(https, "listen", lambda *place: tries.append(place) or listen(*place))
+    monkeypatch.setattr(https, "listen", note_and_listen)
     with capture_logs() as lines, socket.create_server((HOST, 0)) as taken:
         port = taken.getsockname()[1]
         async with anyio.create_task_group() as tasks:
@@ -292,9 +298,12 @@ async def test_without_plain_metrics_a_new_speaker_finds_the_bgp_sessions_in_sta
 async def test_an_ended_connection_frees_its_buffers_without_a_full_collection(monkeypatch, sent, reset):
     alive = weakref.WeakSet()
     made = sslproto.SSLProtocol.connection_made
-    monkeypatch.setattr(
-        sslproto.SSLProtocol, "connection_made", lambda one, to: alive.add(one) or made(one, to)
-    )
+
+    def note_connection(protocol, transport):
+        alive.add(protocol)
+        made(protocol, transport)
+
+    monkeypatch.setattr(sslproto.SSLProtocol, "connection_made", note_connection)
     gc.disable()
     try:
         async with serving() as port:

@@ -106,7 +106,7 @@ def test_a_line_that_nobody_reads_is_lost_without_harm(out: io.BytesIO) -> None:
 
 def test_a_sort_of_line_is_written_a_few_times_a_minute_and_the_rest_is_counted():
     repeats = Repeats()
-    assert [repeats.left_out("a", 1.0 + at) for at in range(8)] == [0] * 5 + [None] * 3
-    assert repeats.left_out("b", 9.0) == 0
-    assert repeats.left_out("a", 61.0) == 3
-    assert repeats.left_out("a", 62.0) == 0
+    assert [repeats.count_line("a", 1.0 + at) for at in range(8)] == [0] * 5 + [None] * 3
+    assert repeats.count_line("b", 9.0) == 0
+    assert repeats.count_line("a", 61.0) == 3
+    assert repeats.count_line("a", 62.0) == 0

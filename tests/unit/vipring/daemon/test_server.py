@@ -70,7 +70,8 @@ def pages(missing: str | None, *, with_status: bool = True) -> Pages:
 @pytest.mark.system
 async def test_probes_say_what_is_missing() -> None:
     async with served(pages("waiting for the ring")) as client:
-        ready, healthy = await client.get("/readyz"), await client.get("/healthz")
+        ready = await client.get("/readyz")
+        healthy = await client.get("/healthz")
     assert (ready.status_code, ready.text) == (503, "waiting for the ring\n")
     assert (healthy.status_code, healthy.text) == (200, "ok\n")
 
@@ -80,7 +81,12 @@ async def test_probes_say_what_is_missing() -> None:
 async def test_the_kubelets_probe_gets_the_usual_answer_without_the_parser(missing, monkeypatch) -> None:
     parsed = []
     parse = Connection.handle_events
-    monkeypatch.setattr(Connection, "handle_events", lambda self: parsed.append(1) or parse(self))
+
+    def count_and_parse(connection):
+        parsed.append(1)
+        parse(connection)
+
+    monkeypatch.setattr(Connection, "handle_events", count_and_parse)
     async with served(pages(missing)) as client:
         kubelet = await client.get("/readyz", headers={"Connection": "close"})
         assert bool(parsed) == bool(missing)
@@ -296,7 +302,8 @@ async def test_the_status_is_shown_to_some_only_and_the_other_pages_to_all(monke
     assert refused.status_code == 403
     assert (refused.json()["reason"], refused.json()["message"]) == (
         "NotShown",
-        "/status is not shown to 127.0.0.1: it is in no network that --status-from (VIPRING_STATUS_FROM) of this pod names",
+        "/status is not shown to 127.0.0.1: "
+        "it is in no network that --status-from (VIPRING_STATUS_FROM) of this pod names",
     )
 
 

@@ -65,9 +65,13 @@ def ended(client):
 
 @pytest.mark.parametrize(
     ("reply", "outcome"),
-    [(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n", "answer"), (b"HTTP/1.1 504 Late\r\n\r\n", "HTTP 504"), (b"", "ECONNRESET")],
+    [
+        (b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n", "answer"),
+        (b"HTTP/1.1 504 Late\r\n\r\n", "HTTP 504"),
+        (b"", "ECONNRESET"),
+    ],
     ids=["answer", "504", "reset"],
-)  # fmt: skip
+)
 def test_a_late_end_changes_only_what_a_patient_client_got(reply, outcome):
     with asking() as (server, client):
         time_out(client)

@@ -62,7 +62,8 @@ def test_every_other_address_of_the_owner_moves():
 def test_it_is_refused_where_it_would_hurt():
     alone = [vip("198.18.1.1", "n1", ["n1"], excluded={"n2": "noLocalEndpoints"})]
     assert refused(status(vips=alone)) == (
-        "no other node could take 198.18.1.1 over from n1: clients would wait until its speaker is back (n2 noLocalEndpoints)"
+        "no other node could take 198.18.1.1 over from n1: "
+        "clients would wait until its speaker is back (n2 noLocalEndpoints)"
     )
     silent = [vip("198.18.1.1", "n1", ["n1", "n2"]) | {"announcing": False}]
     assert refused(status(vips=silent)).startswith("n1 owns 198.18.1.1, but does not announce it")
@@ -88,7 +89,9 @@ def test_an_address_without_an_owner_cannot_be_drilled():
 
 
 def test_the_port_to_ask():
-    udp, tcp, dns = ServicePort(7, "UDP"), ServicePort(80, "TCP"), ServicePort(53, "UDP")
+    udp = ServicePort(7, "UDP")
+    tcp = ServicePort(80, "TCP")
+    dns = ServicePort(53, "UDP")
     assert drill_port(service(udp, tcp), None) == DrillPort(80, "TCP")
     assert drill_port(service(udp, dns), None) == DrillPort(53, "UDP", DNS_QUERY)
     assert drill_port(service(tcp, udp), b"hello") == DrillPort(7, "UDP", b"hello")

@@ -35,8 +35,19 @@ def test_a_url_is_read_as_a_browser_reads_it(typed, host, port, url):
 
 @pytest.mark.parametrize(
     "typed",
-    ["", "shop.test", "ftp://shop.test", "http://", "http://a:b", "http://a:70000", "http://2001:2::1/", "http://a b", "http://a..b", "http://[a"],
-)  # fmt: skip
+    [
+        "",
+        "shop.test",
+        "ftp://shop.test",
+        "http://",
+        "http://a:b",
+        "http://a:70000",
+        "http://2001:2::1/",
+        "http://a b",
+        "http://a..b",
+        "http://[a",
+    ],
+)
 def test_what_is_no_url_is_refused(typed):
     with pytest.raises(DrillError, match="allowed: http"):
         website(typed)

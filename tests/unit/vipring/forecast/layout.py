@@ -9,7 +9,8 @@ from vipring.forecast.document import forecast
 
 EXCLUDE = "node.kubernetes.io/exclude-from-external-load-balancers"
 TAINT = {"key": "dedicated", "effect": "NoSchedule"}
-PROXY, PROXY_ADDRESS = "edge/traefik", "198.19.1.1"
+PROXY = "edge/traefik"
+PROXY_ADDRESS = "198.19.1.1"
 
 
 @dataclass(frozen=True)

@@ -5,7 +5,8 @@ from vipring.forecast.installation import Installation
 from vipring.forecast.outages import Outage
 from vipring.health.topology import Backend, Endpoint, Owner, Topology
 
-APP, WORKLOAD = "shop/app", "Deployment shop/app"
+APP = "shop/app"
+WORKLOAD = "Deployment shop/app"
 
 
 def pod(node, **fields):

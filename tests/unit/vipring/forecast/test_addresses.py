@@ -11,8 +11,10 @@ from vipring.forecast.steps import Steps
 from vipring.health.snapshot import Snapshot
 from vipring.health.topology import Announcement, Router
 
-VIP, ROUTED_VIP = "198.19.1.0", "198.19.128.0"
-QUICK, SLOW = "198.18.0.1:179", "198.18.0.2:179"
+VIP = "198.19.1.0"
+ROUTED_VIP = "198.19.128.0"
+QUICK = "198.18.0.1:179"
+SLOW = "198.18.0.2:179"
 ROUTERS = {QUICK: Router(hold_time_s=9), SLOW: Router(hold_time_s=90)}
 
 

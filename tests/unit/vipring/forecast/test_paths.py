@@ -18,7 +18,9 @@ from vipring.forecast.steps import Steps
 from vipring.health.snapshot import PodFacts, ServiceFacts, Snapshot, Speaker
 from vipring.health.topology import Announcement, Router, Site
 
-VIP, SECOND_VIP, ROUTER = "198.19.1.0", "2001:2::1", "198.18.0.1:179"
+VIP = "198.19.1.0"
+SECOND_VIP = "2001:2::1"
+ROUTER = "198.18.0.1:179"
 ANNOUNCED = {VIP: Announcement(candidates=("n1", "n2")), SECOND_VIP: Announcement(candidates=("n3", "n2"))}
 ROW = ("service", APP)
 SITE_ROW = ("site", "shop.test")

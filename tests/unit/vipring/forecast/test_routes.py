@@ -6,7 +6,8 @@ from msgspec.structs import replace
 from tests.unit.vipring.forecast.world import DIRECT, FRONT, SHOP, SITE, TRAEFIK, World
 from vipring.forecast.document import exceeding, forecast
 
-LOGIN, ROUTE = "sso/login", "route.test"
+LOGIN = "sso/login"
+ROUTE = "route.test"
 AUTH = {"forwardAuth": {"address": "http://user:hunter2@login.sso.svc.cluster.local:9000/verify"}}
 ROUTER = "traefik.ingress.kubernetes.io/router."
 

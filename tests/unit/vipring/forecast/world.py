@@ -28,8 +28,11 @@ from vipring.kube.pods import RunningPod
 from vipring.kube.scheduling import PlacedNode
 
 ALL = ("n1", "n2", "n3")
-ROUTED, FRONT, DIRECT = "team-0/web-0", "team-1/web-1", "team-2/web-2"
-SHOP, SITE = "shop/shop", "shop.test"
+ROUTED = "team-0/web-0"
+FRONT = "team-1/web-1"
+DIRECT = "team-2/web-2"
+SHOP = "shop/shop"
+SITE = "shop.test"
 TRAEFIK = {"app.kubernetes.io/name": "traefik"}
 LOCAL = {"externalTrafficPolicy": "Local"}
 STICKY = {"sessionAffinity": "ClientIP"}

@@ -8,7 +8,9 @@ from vipring.migrate.announcements import from_metrics
 from vipring.plan.objectfiles import load
 from vipring.plan.planner import plan
 
-SPACE, ROUTER, VIP = "metallb-system", "198.18.0.101", "198.19.200.1"
+SPACE = "metallb-system"
+ROUTER = "198.18.0.101"
+VIP = "198.19.200.1"
 BGP = thing("BGPAdvertisement", SPACE, "all")
 PEER = thing("BGPPeer", SPACE, "router", spec={"myASN": 1, "peerASN": 2, "peerAddress": ROUTER})
 

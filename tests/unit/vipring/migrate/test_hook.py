@@ -182,7 +182,8 @@ def test_a_hidden_release_is_given_back_first():
 @pytest.mark.parametrize("moved_before", [False, True])
 @pytest.mark.parametrize("start", [(13, "frr"), (16, "frr-k8s"), (15, "frr", Bitnami)])
 def test_keep_helm_leaves_only_objects_of_the_release(start, moved_before):
-    paper, plain = released(*start), released(*start)
+    paper = released(*start)
+    plain = released(*start)
     before = deepcopy(paper.objects)
     if moved_before:
         paper.take(paper.forward().actions)

@@ -196,7 +196,8 @@ def folded(ours, theirs):
 
 
 def test_roles_that_are_folded_into_one_repeat_no_rule():
-    pods, nodes = rule("", "pods"), rule("", "nodes")
+    pods = rule("", "pods")
+    nodes = rule("", "nodes")
     theirs = granted("theirs", rule("", "secrets"), meta={"annotations": RELEASE})
     found = folded([*granted("a", pods), *granted("b", pods, nodes)], theirs)
     assert found[ref_of(theirs[0])]["rules"] == [pods, nodes]

@@ -18,14 +18,13 @@ from vipring.migrate.workloads import Workload, speaker_in
 from vipring.plan.planner import Allocation, PlanResult
 
 OLD = Paper(Installation(15, True, "frr", "lb"))
-SPEAKER, CONTROLLER = OLD.speaker.tree, OLD.controller.tree
+SPEAKER = OLD.speaker.tree
+CONTROLLER = OLD.controller.tree
 POD = "spec template spec"
 HELM = {"meta.helm.sh/release-name": "metallb"}
-ARGO, SYNC, PRUNE = (
-    "argocd.argoproj.io/tracking-id",
-    "argocd.argoproj.io/sync-options",
-    "kustomize.toolkit.fluxcd.io/prune",
-)
+ARGO = "argocd.argoproj.io/tracking-id"
+SYNC = "argocd.argoproj.io/sync-options"
+PRUNE = "kustomize.toolkit.fluxcd.io/prune"
 
 
 def marked(annotations=(), labels=(), managers=()):
@@ -289,13 +288,40 @@ OTHERS = [
     pod("d", activeDeadlineSeconds=9),
 ]
 ADMISSION = {
-    "bounds": [thing("LimitRange", "lb", "none", spec={}), limit_range({"min": {"cpu": "2", "memory": "1Mi"}}, {"maxLimitRequestRatio": {"cpu": "2"}})],
-    "defaults": [limit_range({"default": {"memory": "1Mi"}}, {"default": {"gpu": "1"}, "max": {"gpu": "0.5"}, "maxLimitRequestRatio": {"gpu": "1"}})],
+    "bounds": [
+        thing("LimitRange", "lb", "none", spec={}),
+        limit_range({"min": {"cpu": "2", "memory": "1Mi"}}, {"maxLimitRequestRatio": {"cpu": "2"}}),
+    ],
+    "defaults": [
+        limit_range(
+            {"default": {"memory": "1Mi"}},
+            {"default": {"gpu": "1"}, "max": {"gpu": "0.5"}, "maxLimitRequestRatio": {"gpu": "1"}},
+        )
+    ],
     "missing keys": [quota(limits_memory="1", pods="1"), quota("b", cpu="3.5")],
-    "other Pods": [*OTHERS, quota(**{"count/pods": "1", "pods": "1"}), quota("b", ["NotTerminating"], pods="1"), quota("c", ["PriorityClass"], pods="0")],
-    "best effort": [pod("a", containers=[]), quota(scopes=["BestEffort"], pods="0"), quota("b", ["NotBestEffort"], pods="0")],
-    "order": [thing("Pod", "lb", "old", {"labels": CONTROLLER["spec"]["selector"]["matchLabels"]}, spec={"containers": [{"resources": {"requests": {"cpu": "20"}}}]}), quota(cpu="12"), quota("b", cpu="1")],
-}  # a table  # fmt: skip
+    "other Pods": [
+        *OTHERS,
+        quota(**{"count/pods": "1", "pods": "1"}),
+        quota("b", ["NotTerminating"], pods="1"),
+        quota("c", ["PriorityClass"], pods="0"),
+    ],
+    "best effort": [
+        pod("a", containers=[]),
+        quota(scopes=["BestEffort"], pods="0"),
+        quota("b", ["NotBestEffort"], pods="0"),
+    ],
+    "order": [
+        thing(
+            "Pod",
+            "lb",
+            "old",
+            {"labels": CONTROLLER["spec"]["selector"]["matchLabels"]},
+            spec={"containers": [{"resources": {"requests": {"cpu": "20"}}}]},
+        ),
+        quota(cpu="12"),
+        quota("b", cpu="1"),
+    ],
+}
 
 
 @pytest.mark.parametrize("case", ADMISSION)

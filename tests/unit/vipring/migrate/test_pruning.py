@@ -6,7 +6,8 @@ from tests.unit.vipring.migrate.installations import Installation, thing
 from tests.unit.vipring.migrate.paper import Paper
 from vipring.kube.objects import Ref, at, bare, stored
 
-SYNC, PRUNE = "argocd.argoproj.io/sync-options", "kustomize.toolkit.fluxcd.io/prune"
+SYNC = "argocd.argoproj.io/sync-options"
+PRUNE = "kustomize.toolkit.fluxcd.io/prune"
 FLUX = {"labels": {"kustomize.toolkit.fluxcd.io/name": "infra"}}
 USERS = ("IPAddressPool", "L2Advertisement", "BGPPeer", "Node", "Pod")
 

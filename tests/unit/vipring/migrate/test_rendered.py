@@ -13,7 +13,8 @@ from vipring.migrate.errors import MigrateError
 from vipring.migrate.metallb import OLD_POOLS
 from vipring.migrate.steps import Delete, HandOver
 
-NATIVE, WITH_FRR_K8S = Installation(16, True, "native", "lb"), Installation(16, True, "frr-k8s", "lb")
+NATIVE = Installation(16, True, "native", "lb")
+WITH_FRR_K8S = Installation(16, True, "frr-k8s", "lb")
 FRR = Ref("DaemonSet", "lb", "metallb-frr-k8s")
 RELEASE = {"annotations": {"meta.helm.sh/release-name": "metallb"}}
 

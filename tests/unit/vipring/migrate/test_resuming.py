@@ -165,7 +165,8 @@ def test_under_on_delete_one_old_or_broken_speaker_shows_an_unfinished_migration
 
 def test_a_new_speaker_on_a_dead_node_is_left_alone():
     paper = until(Paper(NATIVE), "speaker on n1")
-    pod_on(paper, paper.speaker, "n1")["status"] = paper.objects[Ref("Node", "", "n1")]["status"] = {}
+    pod_on(paper, paper.speaker, "n1")["status"] = {}
+    paper.objects[Ref("Node", "", "n1")]["status"] = {}
     assert titles(paper.forward(), "speaker on") == ["Replace the speaker on n2", "Replace the speaker on n3"]
 
 
@@ -184,7 +185,8 @@ def with_two_frr_daemons():
     paper = Paper(WITH_FRR_K8S)
     second = deepcopy(paper.objects[FRR])
     second["metadata"]["name"] = "frr-k8s-second"
-    second["spec"]["selector"]["matchLabels"] = second["spec"]["template"]["metadata"]["labels"] = {"a": "b"}
+    second["spec"]["selector"]["matchLabels"] = {"a": "b"}
+    second["spec"]["template"]["metadata"]["labels"] = {"a": "b"}
     return paper.take([Put(second, new=True)]), [Workload(paper.objects[FRR]), Workload(second)]
 
 

@@ -8,7 +8,9 @@ from vipring.kube.objects import Ref, stored
 from vipring.migrate import routers
 from vipring.migrate.metallb import MetalLB
 
-SPACE, ROUTER, SOURCE = "metallb-system", "198.19.0.1", "198.18.0.11"
+SPACE = "metallb-system"
+ROUTER = "198.19.0.1"
+SOURCE = "198.18.0.11"
 NEIGHBOR = {"address": ROUTER}
 
 

@@ -74,7 +74,10 @@ def test_with_files_the_commands_hold_no_address_and_nodes_share_a_list(tmp_path
 @pytest.mark.parametrize("vrfs", [1, 2])
 def test_the_way_back_asks_frr_k8s_until_each_session_is_established(tmp_path, vrfs):
     routers = frozenset(Item(SESSION, "n1", name) for name in ("198.18.0.1", "2001:2::1"))
-    kubectl = 'sleep() { :; }; kubectl() { case "$*" in get*) head -n "$(wc -l <asked)" up | xargs;; *-) echo >>asked;; esac; }'
+    kubectl = (
+        "sleep() { :; }; "
+        'kubectl() { case "$*" in get*) head -n "$(wc -l <asked)" up | xargs;; *-) echo >>asked;; esac; }'
+    )
     (tmp_path / "up").write_text(
         "198.18.0.10\n198.18.0.1\n2001-0002-0000-0000-0000-0000-0000-0001\n198.18.0.1\n"
     )

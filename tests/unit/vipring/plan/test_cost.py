@@ -11,7 +11,8 @@ from typer.testing import CliRunner
 from tests.unit.vipring.plan.clusters import SERVICES_A_NODE, SHAPES, cluster
 from vipring.cli import app
 
-FEW, MANY = 64, 640
+FEW = 64
+MANY = 640
 LAYER2 = [shape for shape in SHAPES if shape != "BGP"]
 
 

@@ -11,7 +11,8 @@ from tests.unit.controller.dualstack_cases import CONFIGS, TABLE
 from vipring.plan.objectfiles import load
 from vipring.plan.planner import PlanResult, plan
 
-FOUR, SIX = "198.18.1.1", "2001:2::101"
+FOUR = "198.18.1.1"
+SIX = "2001:2::101"
 
 
 def config(name):

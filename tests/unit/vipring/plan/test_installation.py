@@ -35,5 +35,6 @@ def test_parts_that_read_different_config_maps_are_named():
     found = installed([*speakers, pod("z", "controller", "--config=pools")])
     assert (found.config_namespace, found.config_name) == ("lb", "pools"), "the controller's"
     assert found.error == (
-        "pod z reads ConfigMap lb/pools, pod s1 reads lb/config: controller and speakers need the same --config and --namespace"
+        "pod z reads ConfigMap lb/pools, pod s1 reads lb/config: "
+        "controller and speakers need the same --config and --namespace"
     )

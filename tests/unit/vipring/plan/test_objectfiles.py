@@ -161,12 +161,18 @@ def test_what_cannot_be_read_is_one_line(text: str, parts: list[str]) -> None:
         ),
         ("configInline: {address-pools: []}", "configInline is a value of MetalLB's Helm chart"),
         ("address-pools: []", "a bare configuration: it has to be in a ConfigMap, under data.config"),
-        ("{apiVersion: metallb.io/v1beta1, kind: AddressPool, metadata: {name: a}}", "write an IPAddressPool and an advertisement"),
+        (
+            "{apiVersion: metallb.io/v1beta1, kind: AddressPool, metadata: {name: a}}",
+            "write an IPAddressPool and an advertisement",
+        ),
         ("NAME   TYPE\nweb    LoadBalancer", "does kubectl lack -o yaml?"),
-        ("kind: Service\nmetadata: {name: {{ .Release.Name }}}", "line 2: is not YAML: a key must be plain text (a template"),
+        (
+            "kind: Service\nmetadata: {name: {{ .Release.Name }}}",
+            "line 2: is not YAML: a key must be plain text (a template",
+        ),
         ("configInline:\n  peers:\n  - password: !S3cret", "a value that begins with ! is read as a tag"),
     ],
-)  # a table  # fmt: skip
+)
 def test_a_mistake_has_its_cause_and_the_way_out(text, part):
     (error,) = read(text).errors
     assert part in error

@@ -340,7 +340,10 @@ status: {phase: Running}
 """
     pods = pod % ("controller", "controller", "controller, --config=pools")
     pods += pod % ("speaker", "speaker", "speaker, --config, pools, --ignore-exclude-lb")
-    node = "---\nkind: Node\nmetadata: {name: node-a, labels: {node.kubernetes.io/exclude-from-external-load-balancers: ''}}\n"
+    node = (
+        "---\nkind: Node\n"
+        "metadata: {name: node-a, labels: {node.kubernetes.io/exclude-from-external-load-balancers: ''}}\n"
+    )
     text = config(LAN, name="pools", namespace="lb") + service("web", "", "node-a") + node + pods
     result = read(text)
     assert result.errors == result.remarks == []
@@ -387,7 +390,10 @@ def test_a_running_cluster_goes_on_without_its_configuration():
 
 
 def test_running_speakers_say_whether_the_label_counts():
-    node = "---\nkind: Node\nmetadata: {name: n1, labels: {node.kubernetes.io/exclude-from-external-load-balancers: ''}}\n"
+    node = (
+        "---\nkind: Node\n"
+        "metadata: {name: n1, labels: {node.kubernetes.io/exclude-from-external-load-balancers: ''}}\n"
+    )
     pod = POD.format(node="n1", image="any")
     text = config(LAN) + service("web", "", "n1") + node + pod
     vipring = text.replace('image: "any"', "args: [speaker]")

@@ -147,7 +147,8 @@ def test_convert_quotes_what_kubectl_would_not_read_as_text(run, text):
     assert f"password: '{text}'" in run("convert", [{**config_map(""), "data": {"config": peers}}])
 
 
-VIP, ROUTE = "198.18.1.0", "198.18.1.0/32 to 198.18.0.1"
+VIP = "198.18.1.0"
+ROUTE = "198.18.1.0/32 to 198.18.0.1"
 RESET = "session", "198.18.0.1", ["na", "nb"], ["na", "nb"]
 
 
@@ -217,11 +218,13 @@ WHOLE = """
 bgp-communities: {quiet: "65535:65282"}
 bfd-profiles: [{name: fast, receive-interval: 100, passive-mode: true}]
 peers:
-- {my-asn: 1, peer-asn: 2, peer-address: 198.18.0.1, peer-port: 180, source-address: 198.18.0.2, hold-time: 9s, keepalive-time: 2s,
-   router-id: 198.18.0.3, password: "0123", ebgp-multihop: true, bfd-profile: fast,
+- {my-asn: 1, peer-asn: 2, peer-address: 198.18.0.1, peer-port: 180, source-address: 198.18.0.2,
+   hold-time: 9s, keepalive-time: 2s, router-id: 198.18.0.3, password: "0123",
+   ebgp-multihop: true, bfd-profile: fast,
    node-selectors: [{match-labels: {a: b}, match-expressions: [{key: c, operator: In, values: [d]}]}]}
 address-pools:
-- {name: lan, protocol: layer2, addresses: [198.18.1.3-198.18.1.9, "2001:2::/64"], auto-assign: false, avoid-buggy-ips: true}
+- {name: lan, protocol: layer2, addresses: [198.18.1.3-198.18.1.9, "2001:2::/64"],
+   auto-assign: false, avoid-buggy-ips: true}
 - name: wan
   protocol: bgp
   addresses: [198.18.2.0/24, 198.18.4.0/24]

@@ -26,13 +26,25 @@ def test_the_manifest_says_the_same():
     [
         ("metadata: {name: n, labels: {kubernetes.io/os: linux}}", None),
         ("metadata: {name: n, labels: {kubernetes.io/os: windows}}", "runs windows"),
-        ("metadata: {name: n}, spec: {taints: [{key: dedicated, effect: NoSchedule}]}", "has the taint dedicated"),
+        (
+            "metadata: {name: n}, spec: {taints: [{key: dedicated, effect: NoSchedule}]}",
+            "has the taint dedicated",
+        ),
         ("metadata: {name: n}, spec: {taints: [{key: dedicated, effect: PreferNoSchedule}]}", None),
-        ("metadata: {name: n}, spec: {taints: [{key: node.kubernetes.io/unschedulable, effect: NoSchedule}]}", None),
-        ("metadata: {name: n}, spec: {taints: [{key: node-role.kubernetes.io/control-plane, effect: NoSchedule}]}", None),
-        ("metadata: {name: n}, spec: {taints: [{key: node-role.kubernetes.io/master, effect: NoExecute}]}", "has the taint node-role.kubernetes.io/master"),
+        (
+            "metadata: {name: n}, spec: {taints: [{key: node.kubernetes.io/unschedulable, effect: NoSchedule}]}",
+            None,
+        ),
+        (
+            "metadata: {name: n}, spec: {taints: [{key: node-role.kubernetes.io/control-plane, effect: NoSchedule}]}",
+            None,
+        ),
+        (
+            "metadata: {name: n}, spec: {taints: [{key: node-role.kubernetes.io/master, effect: NoExecute}]}",
+            "has the taint node-role.kubernetes.io/master",
+        ),
     ],
-)  # a table  # fmt: skip
+)
 def test_a_node_without_a_speaker_does_not_announce(text, why):
     objects = load([("x", f"{{kind: Node, {text}}}\n---\n{{kind: Node, metadata: {{name: other}}}}")])
     assert objects.errors == []

@@ -36,7 +36,8 @@ def explained(tmp_path, service, *pods):
     """The ids of the findings, and the field `controller`, which the text must have too."""
     with fake_api(tmp_path, *pods) as api:
         asked = ["explain", service, "--kubeconfig", api.kubeconfig]
-        told, printed = CliRunner().invoke(app, asked), CliRunner().invoke(app, [*asked, "--json"])
+        told = CliRunner().invoke(app, asked)
+        printed = CliRunner().invoke(app, [*asked, "--json"])
     document = json.loads(printed.stdout)
     assert all(part in told.stdout for part in document["controller"].split("; "))
     return [each["id"] for each in document.get("findings", ())], document["controller"]

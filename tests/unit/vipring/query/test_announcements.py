@@ -75,7 +75,8 @@ def explain(tmp_path: Path, *pods: FakePod, options: tuple[str, ...] = ()) -> tu
         (
             claim("conflicted", "strangerAnswers"),
             "conflicted",
-            "conflicted: something that is no speaker of this ring answers for it, the speaker's log names its MAC (foreignAnswer)",
+            "conflicted: something that is no speaker of this ring answers for it, "
+            "the speaker's log names its MAC (foreignAnswer)",
         ),
         (
             claim("conflicted", "strangerAnswers", **SINCE, mac="02:00:00:00:00:aa"),

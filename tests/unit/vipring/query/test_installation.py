@@ -1,4 +1,7 @@
-"""Commands find cluster, namespace and Pods by themselves. tests/kube/test_manifests.py has the user with few rights."""
+"""Commands find cluster, namespace and Pods by themselves.
+
+tests/kube/test_manifests.py has the user with few rights.
+"""
 
 from __future__ import annotations
 

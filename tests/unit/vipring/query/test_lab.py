@@ -1,4 +1,7 @@
-"""Which kubeconfigs keep `drill` and `doctor --connect` from running here. tests/lab/test_lab_traffic.py has a real lab."""
+"""Which kubeconfigs keep `drill` and `doctor --connect` from running here.
+
+tests/lab/test_lab_traffic.py has a real lab.
+"""
 
 from __future__ import annotations
 

@@ -17,10 +17,12 @@ runner = CliRunner(env={"COLUMNS": "200"})
 def ask(tmp_path, *pods, command=("peers",)):
     with fake_api(tmp_path, *pods) as api:
         asked = [*command, "--kubeconfig", api.kubeconfig]
-        said, printed = runner.invoke(app, asked), runner.invoke(app, [*asked, "--json"])
+        said = runner.invoke(app, asked)
+        printed = runner.invoke(app, [*asked, "--json"])
     document = json.loads(printed.stdout)
     assert printed.exit_code == said.exit_code == bool(document.get("errors"))
-    remarks, found = document.get("remarks", []), document.get("findings", [])
+    remarks = document.get("remarks", [])
+    found = document.get("findings", [])
     own = len(remarks) - len(found)
     assert all(f"note: {line}" in said.stdout for line in remarks[:own])
     assert all(each["object"] in line for each, line in zip(found, remarks[own:], strict=True))

@@ -41,8 +41,11 @@ def config(*advertisements, peers=()) -> Config:
     return Config(pools=(pool,), peers=peers, source="resources")
 
 
-LAYER2, ROUTED = config(Layer2Advertisement()), config(BgpAdvertisement(), peers=(ROUTER,))
-READY, UNREADY, NO_PODS = piece("web-0", "n1"), piece("web-0", "n1", ready=False), piece("web-0")
+LAYER2 = config(Layer2Advertisement())
+ROUTED = config(BgpAdvertisement(), peers=(ROUTER,))
+READY = piece("web-0", "n1")
+UNREADY = piece("web-0", "n1", ready=False)
+NO_PODS = piece("web-0")
 TERMINATING = replace(
     READY, endpoints=[replace(READY.endpoints[0], conditions=EndpointConditions(False, False, True))]
 )

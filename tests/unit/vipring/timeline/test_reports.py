@@ -95,7 +95,8 @@ def test_two_replicas_make_one_entry_of_the_death_whatever_their_clocks(death, w
     lines = [each for each in incidents(found) if each.kind in {"member", "report"}]
     assert [each.text for each in lines[-2:]] == [
         f"{death.node}: declared dead",
-        f"{death.node}: the reporter marked 3 Pods as not ready; after 12 s the node answered again, so the marks were removed",
+        f"{death.node}: the reporter marked 3 Pods as not ready; "
+        "after 12 s the node answered again, so the marks were removed",
     ]
     assert lines[-1].detail == "declared dead, reported +0.10 s, first mark +0.15 s; spared: 1 with a volume"
     assert [death.node in each.names for each in history(found).lines if each.kind == "report"] == [True]
@@ -120,7 +121,8 @@ def test_two_deaths_of_one_node_stay_apart(death):
 
 
 def test_a_report_holds_until_the_last_replica_that_answers_ends_it(death):
-    holding, ended = death.replica(0, (0.1, None, "")), death.replica(1, (0.1, 3, "overruled"))
+    holding = death.replica(0, (0.1, None, ""))
+    ended = death.replica(1, (0.1, 3, "overruled"))
     silent = replace(holding, problem="it does not answer")
     endings = [
         death.timeline(*each).reports[0].ending for each in ([holding, ended], [silent, ended], [silent])
@@ -161,7 +163,8 @@ def test_a_period_and_a_name_select_reports(death):
 
 
 def test_a_reader_keeps_the_reports_of_a_replica_that_restarts(death):
-    before, later = death.replica(0, (0.1, None, "")), death.replica(0, (70, None, ""))
+    before = death.replica(0, (0.1, None, ""))
+    later = death.replica(0, (70, None, ""))
     status = ReporterStatus("", before.node, True, before.now, reports=before.reports)
     assert answered(before, status, 0, 0).reports == before.reports
     after = answered(before, replace(status, reports=later.reports), 0, 0)

@@ -77,7 +77,8 @@ def test_the_entries_of_all_speakers_make_one_whatever_their_clocks(death):
     assert {resets.group} == {each.group for each in found.moves if each.previous == death.node}
     assert death.lines() == [
         (
-            f"{death.node}: 46 connections to it were reset: 9 to its API server, 30 to its marked Pods, 7 through LoadBalancers",
+            f"{death.node}: 46 connections to it were reset: "
+            "9 to its API server, 30 to its marked Pods, 7 through LoadBalancers",
             f"declared dead, first reset +0.20 s; by {death.others[0]}, {death.others[1]}",
         )
     ]

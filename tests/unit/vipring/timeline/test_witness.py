@@ -227,7 +227,8 @@ def test_a_new_speakers_announcement_counts_once_although_a_witness_dates_it_bef
 
 
 def test_a_node_with_a_flapping_link_is_no_witness_although_it_has_joined_again():
-    lost, restored = NodeEntry(60.0, "limited", "n1"), NodeEntry(72.0, "restored", "n1")
+    lost = NodeEntry(60.0, "limited", "n1")
+    restored = NodeEntry(72.0, "restored", "n1")
     rejoined = NodeEntry(60.5, "dead", "n1"), NodeEntry(62.0, "joined", "n1")
     timeline = timeline_of(OWNED_BY_N2, members=(lost, *rejoined, restored))
     (gap,) = (each for each in timeline.unwitnessed if each.node is None)

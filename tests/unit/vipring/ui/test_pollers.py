@@ -28,5 +28,5 @@ async def test_the_page_is_live_while_any_speaker_answers(later, stale, verdict)
     pollers = Pollers(board, Where())
     for each in (snapshot(), later):
         pollers._post_overview(each)
-    entry = (await board.news({})).entries[OVERVIEW]
+    entry = (await board.wait_for_news({})).entries[OVERVIEW]
     assert (entry.stale, json.loads(bytes(entry.document))["verdict"]) == (stale, verdict)

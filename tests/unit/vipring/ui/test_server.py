@@ -88,7 +88,7 @@ async def test_a_tab_gets_only_what_it_lacks_and_waits_for_the_rest(http, board)
     board.post("one", {"n": 1}, good_for_s=60)
     board.post("two", {"n": 2}, good_for_s=60)
     known = {name: entry["revision"] for name, entry in (await http.get("/news")).json()["entries"].items()}
-    assert not await returns(lambda: board.news(known))
+    assert not await returns(lambda: board.wait_for_news(known))
     board.post("two", {"n": 3}, good_for_s=60)
     entries = (await http.get("/news", params=known)).json()["entries"]
     assert {name: entry["document"] for name, entry in entries.items()} == {"one": None, "two": {"n": 3}}
@@ -99,7 +99,7 @@ async def test_a_document_is_stale_when_it_is_overdue_or_cannot_be_renewed(board
     board.post("overdue", 2, good_for_s=-1)
     board.post("failed", 3, good_for_s=60)
     board.fail("failed", "no route")
-    entries = (await board.news({})).entries
+    entries = (await board.wait_for_news({})).entries
     assert {name: (bytes(entry.document), entry.stale, entry.error) for name, entry in entries.items()} == {
         "fresh": (b"1", False, ""),
         "overdue": (b"2", True, ""),
@@ -111,7 +111,7 @@ async def test_documents_are_wanted_only_while_tabs_ask(board, monkeypatch):
     board.post("one", 1, good_for_s=60)
     assert (await returns(board.wanted), await returns(board.unwanted)) == (False, True)
     monkeypatch.setattr(boards, "IDLE_S", 3600)
-    await board.news({})
+    await board.wait_for_news({})
     assert (await returns(board.wanted), await returns(board.unwanted)) == (True, False)
 
 
