@@ -88,7 +88,11 @@ class _Candidate(NamedTuple):
 
 
 def _candidates(completer: Completer, context: typer.Context, typed: str) -> list[_Candidate]:
-    return [_Candidate(each) for each in sorted({*completer(context.params)}) if each.startswith(typed)]
+    return [
+        _Candidate(candidate)
+        for candidate in sorted({*completer(context.params)})
+        if candidate.startswith(typed)
+    ]
 
 
 class Group(TyperGroup):
@@ -102,15 +106,17 @@ class Group(TyperGroup):
         self.context_settings = {"help_option_names": ["-h", "--help"]}
         output = _output_option()
         completers = {"output": lambda _: FORMATS, **self.completers()}
-        ignored = [_ignored(each) for each in self.params if each.opts[0] in _GLOBAL_FLAGS]
+        ignored = [_ignored(parameter) for parameter in self.params if parameter.opts[0] in _GLOBAL_FLAGS]
         self.params.insert(0, output)
         for command in self.commands.values():
             if command.name in _WITHOUT_CLUSTER:
                 command.params += ignored
-            names = [each.name for each in command.params]
+            names = [parameter.name for parameter in command.params]
             if "as_json" in names:
                 command.params.insert(names.index("as_json"), output)
-        for parameter in (each for command in (self, *self.commands.values()) for each in command.params):
+        for parameter in (
+            parameter for command in (self, *self.commands.values()) for parameter in command.params
+        ):
             # Completers are keyed by an option's flag without dashes, or by an argument's name.
             if completer := completers.get(parameter.opts[0].lstrip("-")):
                 # typer has already built the parameters, so install the completer by patching each instance.
@@ -126,7 +132,7 @@ class Group(TyperGroup):
 
     @override
     def format_commands(self, ctx: Any, formatter: Any) -> None:
-        listed = {name: each for name, each in self.commands.items() if not each.hidden}
+        listed = {name: subcommand for name, subcommand in self.commands.items() if not subcommand.hidden}
         width = max(map(len, listed))
         sections: dict[str, list[tuple[str, str]]] = {}
         for name, command in listed.items():

@@ -152,7 +152,7 @@ def report(
         print_json(document)
     else:
         show()
-        conclude(console, document.remarks, [each for each in document.errors if each not in shown])
+        conclude(console, document.remarks, [error for error in document.errors if error not in shown])
     if document.errors:
         raise typer.Exit(1)
 

@@ -141,6 +141,6 @@ class Authorizer:
 
     def _expire(self, now: float) -> None:
         self._allowed = {
-            key: each for key, each in self._allowed.items() if now < each.reviewed_at + OUTAGE_S
+            key: allowed for key, allowed in self._allowed.items() if now < allowed.reviewed_at + OUTAGE_S
         }
-        self._refused = {key: each for key, each in self._refused.items() if now < each[1]}
+        self._refused = {key: refused for key, refused in self._refused.items() if now < refused[1]}

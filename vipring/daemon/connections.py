@@ -175,7 +175,7 @@ class Connection(H11Protocol):
     @staticmethod
     def _end_worst(connections: list[Connection], most: int) -> None:
         if len(connections) > most:
-            connections[worst([each.use for each in connections])].give_up()
+            connections[worst([connection.use for connection in connections])].give_up()
 
     @property
     def busy(self) -> bool:

@@ -275,8 +275,8 @@ class _Server(uvicorn.Server):
             # uvicorn's own main loop would wake up ten times a second to check for shutdown.
             await anyio.sleep_forever()
         finally:
-            for each in self.servers:
-                each.close()
+            for server in self.servers:
+                server.close()
             # End pending requests by aborting their connections. Cancelling their tasks makes uvicorn log an error.
             for connection in list(self.server_state.connections):
                 connection.transport.abort()

@@ -128,7 +128,7 @@ def onset(gap: Gap, failing: Iterable[Gap]) -> float:
 
     If only some requests fail, the longest gap may by chance occur late in the outage.
     """
-    return min([gap.start, *(each.start for each in failing if each.end > gap.start)])
+    return min([gap.start, *(period.start for period in failing if period.end > gap.start)])
 
 
 def counted(failures: Mapping[str, int]) -> str:

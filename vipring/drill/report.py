@@ -95,7 +95,7 @@ def document(
     # end keeps that request out of `failing_requests`.
     half = played.answers.interval_s / 2
     gap_ms = None if gap is None else round(gap.seconds * 1000, 1)
-    failing_ms = round(sum(each.seconds for each in played.failing) * 1000, 1)
+    failing_ms = round(sum(period.seconds for period in played.failing) * 1000, 1)
     if gap_ms is not None and failing_ms > gap_ms + LINGERS_MS:
         notes.append(
             "some requests failed while the address answered others, as when they go to a dead node's Pods: "
@@ -120,7 +120,9 @@ def document(
         url=aim.drill_port.website.url if aim.drill_port.website else None,
         failing_ms=failing_ms,
         failing_periods=len(played.failing),
-        failing_requests=sum(played.answers.count(each.start, each.end - half) for each in played.failing),
+        failing_requests=sum(
+            played.answers.count(period.start, period.end - half) for period in played.failing
+        ),
         failures=played.answers.failures(played.since, played.until),
         recovered=played.recovered,
     )

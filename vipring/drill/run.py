@@ -146,7 +146,7 @@ async def play(cluster: Cluster, aim: Target, how: DrillOptions, tell: Tell) -> 
         failing = tuple(answers.failing(since, until, steady_s(answers.interval_s)))
         if client.snapshot().pending(since, until):
             # Print the outage now, so that a user who interrupts the following wait need not repeat the power cut.
-            tell(f"requests failed for {sum(each.seconds for each in failing):.2f} s")
+            tell(f"requests failed for {sum(period.seconds for period in failing):.2f} s")
         tcp = aim.drill_port.protocol == "TCP"
         waits = await patience(client, since, until, how.hang_timeout_s, tell) if tcp else ()
     gap = answers.longest_gap(since)

@@ -48,10 +48,10 @@ def ranked_steps(today: Paths, vipring: Paths, nodes: AbstractSet[str]) -> dict[
     With equal gains, the step against the longest outage comes first, and then the one that concerns the most rows.
     Policy Local has a price, so its step is dropped unless it gains more than any other for the same workload.
     """
-    risks = (each for paths in {today, vipring} for row in paths.risks.values() for each in row)
-    uses = Counter((step, RANK[each.outage]) for each in risks if each.nodes & nodes for step in each.steps)
+    risks = (risk for paths in {today, vipring} for row in paths.risks.values() for risk in row)
+    uses = Counter((step, RANK[risk.outage]) for risk in risks if risk.nodes & nodes for step in risk.steps)
     ordered = dict.fromkeys(
-        step for step, _ in sorted(uses, key=lambda each: (-each[1], -uses[each], each[0].text))
+        step for step, _ in sorted(uses, key=lambda use: (-use[1], -uses[use], use[0].text))
     )
     gains = {step: _gain(vipring, step, nodes) for step in ordered}
     found = {}
@@ -70,7 +70,7 @@ def ranked_steps(today: Paths, vipring: Paths, nodes: AbstractSet[str]) -> dict[
         elif step.id == "optIn" and today is not vipring:
             text = f"Once vipring has replaced MetalLB, {text[0].lower()}{text[1:]}"
         found[step] = replace(step, text=text, gain=gain, worse_today=worse)
-    return dict(sorted(found.items(), key=lambda each: -each[1].gain))
+    return dict(sorted(found.items(), key=lambda item: -item[1].gain))
 
 
 def deaths(today: Paths, vipring: Paths, step: Step | None, nodes: AbstractSet[str]) -> list[Death]:
@@ -89,14 +89,14 @@ def causes(paths: Paths, node: str) -> list[Cause]:
     """
     groups: dict[tuple[str, str, bool], set[Key]] = {}
     risks = [
-        (row, each) for row, own in paths.risks.items() for each in own if each.is_down and node in each.nodes
+        (row, risk) for row, own in paths.risks.items() for risk in own if risk.is_down and node in risk.nodes
     ]
     # Of two causes of one size, `max` takes the first. That is the one with the longer outage.
-    for row, risk in sorted(risks, key=lambda each: -RANK[each[1].known]):
+    for row, risk in sorted(risks, key=lambda pair: -RANK[pair[1].known]):
         groups.setdefault((risk.cause, risk.through, risk.volume), set()).add(row)
     found = []
     while groups:
-        largest, rows = max(groups.items(), key=lambda each: len(each[1]))
+        largest, rows = max(groups.items(), key=lambda group: len(group[1]))
         found.append(Cause(node, *largest, sorted(name for _, name in rows)))
         groups = {key: rest for key, others in groups.items() if (rest := others - rows)}
     return found
@@ -112,14 +112,14 @@ def unknown_rows(paths: Paths) -> dict[str, dict[Key, str]]:
 
 
 def _down(risks: Iterable[Risk]) -> set[str]:
-    return set[str]().union(*(each.nodes for each in risks if each.is_down))
+    return set[str]().union(*(risk.nodes for risk in risks if risk.is_down))
 
 
 def _unknown(risks: Sequence[Risk]) -> dict[str, str]:
     """Map the nodes whose death may or may not take a row down to the first reason for that doubt."""
-    doubts = [each for each in reversed(risks) if each.outage is Outage.UNKNOWN]
+    doubts = [risk for risk in reversed(risks) if risk.outage is Outage.UNKNOWN]
     down = _down(risks) if doubts else set()
-    return {node: each.because for each in doubts for node in each.nodes - down}
+    return {node: risk.because for risk in doubts for node in risk.nodes - down}
 
 
 def _gain_without_local(workload: str, gains: Mapping[Step, int]) -> int:

@@ -100,7 +100,7 @@ def forecast(snapshot: Snapshot, node: str | None = None, flags: Sequence[str] =
     paths = Paths(snapshot, topology, today, steps)
     later = paths if vipring is today else Paths(snapshot, topology, vipring, steps)
     ranked = ranked_steps(paths, later, dying)
-    first = next((step for step, each in ranked.items() if each.gain > 0), None)
+    first = next((step for step, ranked_step in ranked.items() if ranked_step.gain > 0), None)
     numbers = {step: number for number, step in enumerate(ranked, 1)}
     unread = {
         ("site", f"(all {kind})"): [unknown(today.nodes, "they were not read")]
@@ -108,16 +108,16 @@ def forecast(snapshot: Snapshot, node: str | None = None, flags: Sequence[str] =
         if kind in topology.unread
     }
     rows = []
-    for key, each in sorted((paths.risks | unread).items()):
-        now = _worst_first(each, node)
-        then = _worst_first(later.risks.get(key, each), node)
+    for key, risks in sorted((paths.risks | unread).items()):
+        now = _worst_first(risks, node)
+        then = _worst_first(later.risks.get(key, risks), node)
         best = min(
             (numbers[step] for step in (*now[0].steps, *then[0].steps) if step in numbers), default=None
         )
         rows.append(Row(*key, _case(now), None if later is paths else _case(then), best))
     counted = deaths(paths, later, first, dying)
-    worst = max(counted, key=lambda each: (each.with_vipring or each.today).down, default=None)
-    followed = [each for each in rows if (each.kind, each.name) in paths.risks]
+    worst = max(counted, key=lambda death: (death.with_vipring or death.today).down, default=None)
+    followed = [row for row in rows if (row.kind, row.name) in paths.risks]
     return Forecast(
         taken=snapshot.taken,
         source=snapshot.source,
@@ -140,11 +140,11 @@ def exceeding(found: Forecast, limit_s: float) -> tuple[list[str], list[str]]:
     A site that is unknown only because the forecast cannot follow its route is omitted, and just gets a warning.
     """
     return (
-        [each.name for each in found.rows if LIMITS_S[each.today.at_least] > limit_s],
+        [row.name for row in found.rows if LIMITS_S[row.today.at_least] > limit_s],
         [
-            each.name
-            for each in found.rows
-            if each.today.outage is Outage.UNKNOWN and each.today.cause != NOT_FOLLOWED
+            row.name
+            for row in found.rows
+            if row.today.outage is Outage.UNKNOWN and row.today.cause != NOT_FOLLOWED
         ],
     )
 
@@ -154,11 +154,11 @@ def _of_older_bundle(snapshot: Snapshot) -> Topology:
 
     It lists at most two nodes with endpoints for each Service. If it lists two, assume that every node has one.
     """
-    everywhere = [each.name for each in snapshot.nodes]
+    everywhere = [known_node.name for known_node in snapshot.nodes]
     backends = {
         key: Backend(
             endpoints=tuple(
-                Endpoint(node=each) for each in (sorted({*nodes, *everywhere}) if nodes[1:] else nodes)
+                Endpoint(node=name) for name in (sorted({*nodes, *everywhere}) if nodes[1:] else nodes)
             )
         )
         for key, nodes in (snapshot.inspection or Inspection()).endpoint_nodes.items()
@@ -173,33 +173,33 @@ def _of_older_bundle(snapshot: Snapshot) -> Topology:
 def _without_dead(topology: Topology, dead: set[str]) -> Topology:
     """Remove the endpoints and API servers on dead nodes, which Kubernetes keeps listing for a while."""
     backends = {
-        key: replace(each, endpoints=tuple(one for one in each.endpoints if one.node not in dead))
-        for key, each in topology.backends.items()
+        key: replace(backend, endpoints=tuple(pod for pod in backend.endpoints if pod.node not in dead))
+        for key, backend in topology.backends.items()
     }
     return replace(
         topology,
         backends=backends,
-        api_servers=tuple(each for each in topology.api_servers if each not in dead),
+        api_servers=tuple(server for server in topology.api_servers if server not in dead),
     )
 
 
 def _worst_first(risks: Iterable[Risk], node: str | None) -> list[Risk]:
     if node is not None:
-        risks = [each._replace(nodes={node}) for each in risks if node in each.nodes]
+        risks = [risk._replace(nodes={node}) for risk in risks if node in risk.nodes]
     return sorted(
         [*risks, _UNHARMED],
-        key=lambda each: (
-            -RANK[each.outage],
-            each.cause == NOT_FOLLOWED,
-            each.step is None,
-            -len(each.nodes),
+        key=lambda risk: (
+            -RANK[risk.outage],
+            risk.cause == NOT_FOLLOWED,
+            risk.step is None,
+            -len(risk.nodes),
         ),
     )
 
 
 def _case(risks: Sequence[Risk]) -> Case:
     worst = risks[0]
-    known = max((each.known for each in risks), key=RANK.__getitem__)
+    known = max((risk.known for risk in risks), key=RANK.__getitem__)
     nodes = sorted(worst.nodes)
     return Case(worst.outage, known, nodes, worst.cause, worst.because, worst.through, worst.volume)
 
@@ -212,7 +212,7 @@ def _urgency(row: Row) -> tuple[int, bool]:
 
 
 def _warnings(topology: Topology) -> Iterator[str]:
-    if kinds := [each for each in (*SITE_KINDS, *TRAEFIK_KINDS) if each in topology.unread]:
+    if kinds := [kind for kind in (*SITE_KINDS, *TRAEFIK_KINDS) if kind in topology.unread]:
         yield f"Sites may be missing, because these could not be read: {', '.join(kinds)} (docs/forecast.md#rights)."
     if not topology.follows_logins:
         yield "The bundle is older than 0.9.0, so it lacks IngressRoutes and login services."
@@ -229,7 +229,7 @@ def _doubts(today: Paths, vipring: Paths, rows: Sequence[Row], nodes: AbstractSe
     cells = [(node, column.get(node, {})) for column in columns for node in sorted(nodes)]
     counted = {key for _, cell in cells for key in cell}
     if counted:
-        node, largest = max(cells, key=lambda each: len(each[1]))
+        node, largest = max(cells, key=lambda cell: len(cell[1]))
         yield f"Unknown if {node} dies: {_first_of(largest)}."
     others = {
         (row.kind, row.name): case.because
@@ -248,9 +248,11 @@ def _first_of(reasons: Mapping[Key, str]) -> str:
 
 def _notes(snapshot: Snapshot, topology: Topology, today: Installation) -> Iterator[str]:
     for why in dict.fromkeys(topology.unread.values()):
-        yield f"Not read: {', '.join(kind for kind, each in topology.unread.items() if each == why)}: {why}"
-    if silent := [each for each in snapshot.speakers if each.silence and each.node in today.nodes]:
-        yield f"The speakers on {few(each.node for each in silent)} did not answer: {silent[0].silence}"
+        yield f"Not read: {', '.join(kind for kind, reason in topology.unread.items() if reason == why)}: {why}"
+    if silent := [
+        speaker for speaker in snapshot.speakers if speaker.silence and speaker.node in today.nodes
+    ]:
+        yield f"The speakers on {few(speaker.node for speaker in silent)} did not answer: {silent[0].silence}"
     if dead := down_nodes(snapshot):
         yield f"These nodes are dead already, so their Pods do not count: {few(sorted(dead))}"
     if len(today.speakers) == 2:

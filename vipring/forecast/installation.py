@@ -49,18 +49,29 @@ def running(snapshot: Snapshot, topology: Topology) -> Installation:
 
     During a migration, it counts as MetalLB until the last speaker is replaced.
     """
-    pods = {each.node: each.pod for each in snapshot.speakers if each.pod and each.pod.scheduled}
-    nodes = {*pods, *(each.name for each in snapshot.nodes)} - down_nodes(snapshot)
+    pods = {
+        speaker.node: speaker.pod for speaker in snapshot.speakers if speaker.pod and speaker.pod.scheduled
+    }
+    nodes = {*pods, *(node.name for node in snapshot.nodes)} - down_nodes(snapshot)
     speakers = {node for node, pod in pods.items() if pod.ready} & nodes
     if any(pod.metallb for pod in pods.values()):
         detection = _detection(len(speakers), None, ring=topology.ring)
         return Installation(kind="metallb", nodes=nodes, speakers=speakers, detection=detection)
     heard = snapshot.heard()
-    relays = {node: each.relay for node, each in heard.items() if each.relay and each.relay.state == "active"}
+    relays = {
+        node: status.relay
+        for node, status in heard.items()
+        if status.relay and status.relay.state == "active"
+    }
     avoiding = _avoiding(speakers) & relays.keys() - set(without_pod_avoidance(snapshot))
-    neighbours = [each for relay in relays.values() for each in relay.neighbours if each.node not in speakers]
-    silent = any(each.silence and each.pod.node in nodes for each in snapshot.reporters)
-    ring = topology.ring and all(each.ring.enabled for each in heard.values())
+    neighbours = [
+        neighbour
+        for relay in relays.values()
+        for neighbour in relay.neighbours
+        if neighbour.node not in speakers
+    ]
+    silent = any(reporter.silence and reporter.pod.node in nodes for reporter in snapshot.reporters)
+    ring = topology.ring and all(status.ring.enabled for status in heard.values())
     all_heard = speakers <= heard.keys()
     return Installation(
         kind="vipring",
@@ -68,11 +79,13 @@ def running(snapshot: Snapshot, topology: Topology) -> Installation:
         speakers=speakers,
         detection=_detection(len(speakers), topology.silence_s, ring=ring),
         avoiding=avoiding if all_heard else None,
-        watched={each.node for each in neighbours if each.watched},
+        watched={neighbour.node for neighbour in neighbours if neighbour.watched},
         has_reporter=bool(snapshot.reporters),
         reported=None if silent else {node for node in speakers if would_report(snapshot, node)},
-        resets=all(each.relay and each.relay.resets and each.relay.resets.on for each in heard.values()),
-        lacks_relay=all_heard and all(_is_missing(each.relay) for each in heard.values() if each.relay),
+        resets=all(
+            status.relay and status.relay.resets and status.relay.resets.on for status in heard.values()
+        ),
+        lacks_relay=all_heard and all(_is_missing(status.relay) for status in heard.values() if status.relay),
     )
 
 

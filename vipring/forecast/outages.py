@@ -27,7 +27,7 @@ class Outage(StrEnum):
     UNTIL_REPAIR = "untilRepair"
 
 
-RANK: Final = {each: rank for rank, each in enumerate(Outage)}
+RANK: Final = {outage: rank for rank, outage in enumerate(Outage)}
 LIMITS_S: Final = {
     Outage.NONE: 0,
     Outage.TWO_S: 2,
@@ -46,7 +46,7 @@ NOT_FOLLOWED: Final = "notFollowed"
 
 def within(seconds: float) -> Outage:
     """Return the shortest class of outage whose limit is at least `seconds`."""
-    return next(each for each, limit in LIMITS_S.items() if seconds <= limit)
+    return next(outage for outage, limit in LIMITS_S.items() if seconds <= limit)
 
 
 class Step(msgspec.Struct, frozen=True):

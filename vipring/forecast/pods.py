@@ -57,15 +57,17 @@ class Pods:
             if last := self._last_pods(part):
                 yield last
                 continue
-            counts = Counter(each.node for each in part.endpoints)
-            for each in (each for each in part.endpoints if each.node):
+            counts = Counter(pod.node for pod in part.endpoints)
+            for pod in part.endpoints:
+                if not pod.node:
+                    continue
                 if avoided is None:
-                    yield unknown({each.node}, "it is not known whether the relay works")
+                    yield unknown({pod.node}, "it is not known whether the relay works")
                     continue
                 # The relay retries kube-proxy's random choice only a few times, so half of the Pods must survive.
-                suited = not each.unnamed and (local or 2 * counts[each.node] <= len(part.endpoints))
-                detour = self._detour(each.node) if avoided and suited and not backend.zoned else None
-                yield detour or self._removal(backend, each, inside=inside)
+                suited = not pod.unnamed and (local or 2 * counts[pod.node] <= len(part.endpoints))
+                detour = self._detour(pod.node) if avoided and suited and not backend.zoned else None
+                yield detour or self._removal(backend, pod, inside=inside)
 
     def last_pods(self, key: str) -> Risk | None:
         """Return the risk if all Pods for one of the Service's ports share a node. It lasts until one is replaced."""
@@ -73,11 +75,11 @@ class Pods:
         return next(filter(None, map(self._last_pods, parts)), None)
 
     def _last_pods(self, backend: Backend) -> Risk | None:
-        if not only_node(each.node for each in backend.endpoints):
+        if not only_node(pod.node for pod in backend.endpoints):
             return None
         return min(
-            (self._replacement(backend, each) for each in backend.endpoints),
-            key=lambda each: RANK[each.outage],
+            (self._replacement(backend, pod) for pod in backend.endpoints),
+            key=lambda risk: RANK[risk.outage],
         )
 
     def _replacement(self, backend: Backend, pod: Endpoint) -> Risk:
@@ -182,5 +184,5 @@ class Pods:
 def _by_port(backend: Backend) -> Iterator[Backend]:
     """Yield all endpoints, and then for each port that only some endpoints serve, just those endpoints."""
     yield backend
-    for port in sorted({port for each in backend.endpoints for port in each.lacks}):
-        yield replace(backend, endpoints=tuple(each for each in backend.endpoints if port not in each.lacks))
+    for port in sorted({port for pod in backend.endpoints for port in pod.lacks}):
+        yield replace(backend, endpoints=tuple(pod for pod in backend.endpoints if port not in pod.lacks))

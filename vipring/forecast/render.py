@@ -59,7 +59,7 @@ def show(console: Console, found: Forecast, *, everything: bool) -> None:
         [*_summary(found, nodes, steps, causes), *_notes(found, notes)]
         for nodes, steps, causes, notes in sizes
     ]
-    for text, style in next((each for each in screens if len(each) <= _LINES), screens[-1]):
+    for text, style in next((screen for screen in screens if len(screen) <= _LINES), screens[-1]):
         say(console, text, style)
     if everything and found.rows:
         console.print()
@@ -68,7 +68,7 @@ def show(console: Console, found: Forecast, *, everything: bool) -> None:
 
 def _wrapped(text: str, style: str = "", label: str = "") -> list[_Line]:
     wrapper = textwrap.TextWrapper(_COLUMNS, label, " " * len(label), break_on_hyphens=False)
-    return [(each, style) for each in wrapper.wrap(shown(text, _TEXT))]
+    return [(line, style) for line in wrapper.wrap(shown(text, _TEXT))]
 
 
 def _summary(found: Forecast, nodes: int | None, steps: int | None, causes: int | None) -> Iterator[_Line]:
@@ -76,7 +76,7 @@ def _summary(found: Forecast, nodes: int | None, steps: int | None, causes: int 
         yield from _deaths(found, nodes)
     else:
         yield "No LoadBalancer Service has both an address and a ready endpoint.", ""
-    warnings = [line for each in found.warnings for line in _wrapped(each, "bold yellow")]
+    warnings = [line for warning in found.warnings for line in _wrapped(warning, "bold yellow")]
     for part in (warnings, [*_causes(found, causes)], [*_steps(found, steps)]):
         if part:
             yield from (("", ""), *part)
@@ -89,14 +89,20 @@ def _deaths(found: Forecast, most: int | None) -> Iterator[_Line]:
     if first.after_step:
         headers.append("AND STEP 1" if beside else "AFTER STEP 1")
     counts = [
-        (each.node, [one for one in (each.today, each.with_vipring, each.after_step) if one])
-        for each in found.deaths
+        (death.node, [count for count in (death.today, death.with_vipring, death.after_step) if count])
+        for death in found.deaths
     ]
     if most is not None and len(counts) > most + 1:
-        columns = zip(*(each for _, each in counts[most:]), strict=True)
-        worst = [Count(max(one.down for one in each), max(one.unknown for one in each)) for each in columns]
+        columns = zip(*(node_counts for _, node_counts in counts[most:]), strict=True)
+        worst = [
+            Count(max(count.down for count in column), max(count.unknown for count in column))
+            for column in columns
+        ]
         counts[most:] = [(f"{len(counts) - most} others, at most", worst)]
-    rows = [("", headers), *((shown(node, _TEXT), [*map(_cell, each)]) for node, each in counts)]
+    rows = [
+        ("", headers),
+        *((shown(node, _TEXT), [*map(_cell, node_counts)]) for node, node_counts in counts),
+    ]
     title = "IF THIS NODE DIES"
     left = max(len(title), *(len(node) for node, _ in rows))
     left = min(left, _NAME) if most is not None else left
@@ -107,7 +113,7 @@ def _deaths(found: Forecast, most: int | None) -> Iterator[_Line]:
         # Shorten a long name by dropping its domain, and then its start. Node names usually differ at the end.
         label = node if len(node) <= left else node.partition(".")[0]
         label = label if len(label) <= left else f"...{label[3 - left :]}"
-        line = "  ".join([f"{label:{left}}", *(f"{each:{width}}" for each in cells)])
+        line = "  ".join([f"{label:{left}}", *(f"{cell:{width}}" for cell in cells)])
         yield line.rstrip(), "" if node else "bold"
 
 
@@ -117,7 +123,7 @@ def _cell(count: Count) -> str:
 
 def _steps(found: Forecast, most: int | None) -> Iterator[_Line]:
     """List the steps. With a limit, only those that lower a count are shown. They come first, so the numbers stay."""
-    helping = [each for each in found.steps if each.gain > 0]
+    helping = [step for step in found.steps if step.gain > 0]
     listed = found.steps if most is None else helping[:most]
     if not helping and (found.causes or found.steps):
         beside = " with vipring" * (found.load_balancer == "metallb")
@@ -138,18 +144,18 @@ def _causes(found: Forecast, most: int | None) -> Iterator[_Line]:
     """Explain the worst node's count with vipring, with one sentence for each cause."""
     if not found.causes:
         return
-    total = sum(len(each.rows) for each in found.causes)
+    total = sum(len(cause.rows) for cause in found.causes)
     beside = " with vipring" * (found.load_balancer == "metallb")
     yield from _wrapped(f"Why the death of {found.causes[0].node} takes down {total}{beside}:")
-    for each in found.causes[:most]:
-        several = len(each.rows) > 1
-        subject = len(each.rows) if several else each.rows[0]
+    for cause in found.causes[:most]:
+        several = len(cause.rows) > 1
+        subject = len(cause.rows) if several else cause.rows[0]
         verb = "have" if several else "has"
-        if each.through:
-            verb = f"{'depend' if several else 'depends'} on {each.through}, which has"
-        has = _HAS.get("volume" if each.volume else each.cause, "a slow failover")
+        if cause.through:
+            verb = f"{'depend' if several else 'depends'} on {cause.through}, which has"
+        has = _HAS.get("volume" if cause.volume else cause.cause, "a slow failover")
         yield from _wrapped(f"{subject} {verb} {has}.", label="- ")
-    if rest := total - sum(len(each.rows) for each in found.causes[:most]):
+    if rest := total - sum(len(cause.rows) for cause in found.causes[:most]):
         yield f"- Other causes concern {rest} more.", ""
 
 
@@ -158,8 +164,8 @@ def _notes(found: Forecast, most: int | None) -> Iterator[_Line]:
     notes: Sequence[str] = [*found.notes, *[left_out] * bool(found.left_out)]
     if notes:
         yield "", ""
-    for each in notes[:most]:
-        yield from _wrapped(each, "dim")
+    for note in notes[:most]:
+        yield from _wrapped(note, "dim")
     if hidden := len(notes) - len(notes[:most]):
         yield f"--all shows {hidden} more {'note' if hidden == 1 else 'notes'}.", "dim"
 

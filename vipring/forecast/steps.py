@@ -71,7 +71,7 @@ class Steps:
         # Count a Service as an ingress controller only if it is a site's sole entrance. Others may just share the
         # address.
         entrances = {site.entrances[0] for site in topology.sites if len(site.entrances) == 1}
-        direct = {each.key for each in snapshot.services} - entrances - set(topology.dns)
+        direct = {service.key for service in snapshot.services} - entrances - set(topology.dns)
         self._with_sessions = {
             pod.owner
             for key, backend in topology.backends.items()
@@ -79,7 +79,7 @@ class Steps:
             for pod in backend.endpoints
         }
         """The workloads that may keep client sessions: the sticky ones, and those with a LoadBalancer of their own."""
-        self._users = Counter(address for each in snapshot.services for address in each.addresses)
+        self._users = Counter(address for service in snapshot.services for address in service.addresses)
         self._following = _following(snapshot.services, topology)
 
     def single_node(self, pod: Endpoint, following: Sequence[str] = ()) -> Step | None:
@@ -98,13 +98,13 @@ class Steps:
             or pod.spared == Spared.OPTED_OUT
         ):
             return None
-        living = [each for each in (pod.node, *owner.other_nodes) if each in self._installation.nodes]
+        living = [node for node in (pod.node, *owner.other_nodes) if node in self._installation.nodes]
         addresses = [*self._following.get(pod.owner, ()), *following]
-        nodes = [each for each in living if self._can_announce(each, addresses)]
-        useless = [each for each in living if each not in nodes]
+        nodes = [node for node in living if self._can_announce(node, addresses)]
+        useless = [node for node in living if node not in nodes]
         if useless and len(nodes) < 2:
             return None
-        free = [each for each in nodes if each not in self._vital]
+        free = [node for node in nodes if node not in self._vital]
         # Advise avoiding the control plane only if two other nodes remain, so that a replica or replacement has a
         # place.
         apart = bool(self._vital) and len(free) > 1
@@ -125,15 +125,15 @@ class Steps:
         step also puts them on several.
         """
         backend = self._topology.backends.get(service.key, Backend())
-        plans = (self._topology.announcements.get(each, Announcement()) for each in service.addresses)
+        plans = (self._topology.announcements.get(address, Announcement()) for address in service.addresses)
         if (
             not (self._installation.lacks_relay and backend.ingress)
-            or any(self._users[each] > 1 for each in service.addresses)
-            or any(each.eligible is None for each in plans)
+            or any(self._users[address] > 1 for address in service.addresses)
+            or any(plan.eligible is None for plan in plans)
         ):
             return None
-        pod = next(each for each in backend.endpoints if each.owner)
-        nodes = {each.node for each in backend.endpoints}
+        pod = next(endpoint for endpoint in backend.endpoints if endpoint.owner)
+        nodes = {endpoint.node for endpoint in backend.endpoints}
         step = Step("localPolicy", "", service=service.key)
         verb = "Set"
         if only_node(nodes):
@@ -142,7 +142,7 @@ class Steps:
             step = replace(step, workload=first.workload, nodes=first.nodes)
             nodes = set(first.nodes)
             verb = f"{first.text} Also set"
-        if sum(self._can_announce(each, service.addresses) for each in nodes) < 2:
+        if sum(self._can_announce(node, service.addresses) for node in nodes) < 2:
             return None
         where = _source(self._topology.owners[pod.owner]) or "its manifest"
         text = (
@@ -154,8 +154,10 @@ class Steps:
         """Whether a node with a Pod could announce all these addresses under policy Local. If unknown, it could."""
         for address in addresses:
             if eligible := self._topology.announcements.get(address, Announcement()).eligible:
-                protocols = [each for each in (eligible.candidates, eligible.routing_nodes) if each]
-                if not protocols or any(node not in each for each in protocols):
+                protocols = [
+                    announcers for announcers in (eligible.candidates, eligible.routing_nodes) if announcers
+                ]
+                if not protocols or any(node not in announcers for announcers in protocols):
                     return False
         return True
 
@@ -170,10 +172,14 @@ class Steps:
         if owner.sets_eviction or (pod.eviction_s or 0) <= _EVICTION_S:
             return None
         # Only a JSON patch keeps the tolerations that the template has.
-        added = [("/-", each) for each in _TOLERATIONS] if owner.has_tolerations else [("", _TOLERATIONS)]
+        added = (
+            [("/-", toleration) for toleration in _TOLERATIONS]
+            if owner.has_tolerations
+            else [("", _TOLERATIONS)]
+        )
         patch = [
-            {"op": "add", "path": f"/spec/template/spec/tolerations{end}", "value": each}
-            for end, each in added
+            {"op": "add", "path": f"/spec/template/spec/tolerations{end}", "value": value}
+            for end, value in added
         ]
         text = f"Have the Pod of the {pod.owner} replaced sooner, if it may run twice. This restarts it."
         what = "the tolerations of docs/recommended.md"
@@ -239,7 +245,9 @@ class Steps:
             and owner.editable
             and owner.has_claim
             and pod.spared == Spared.VOLUME
-            and any(each.owner == pod.owner and each.node != pod.node for each in backend.endpoints)
+            and any(
+                endpoint.owner == pod.owner and endpoint.node != pod.node for endpoint in backend.endpoints
+            )
         )
         if not proxy and not sharing:
             return None
@@ -262,7 +270,7 @@ class Steps:
         if self._topology.release is None:
             return Step("reporter", f"{TURN_ON.capitalize()}. {prefix} {price}")
         release, version = self._topology.release
-        flags = ["--kube-context" if each == "--context" else each for each in self._flags]
+        flags = ["--kube-context" if flag == "--context" else flag for flag in self._flags]
         # With an empty version, Helm would also upgrade vipring to the newest chart.
         pinned = shlex.quote(f"--version={version}") if version else '--version "${VERSION:?}"'
         upgrade = (

@@ -160,22 +160,25 @@ def incidents(timeline: Timeline, *, everything: bool = False) -> list[Incident]
     They cover groups of moves, interruptions, member and session events, reports, resets, outages and periods
     without records. In a large cluster, each series of routine events is one line, unless `everything` is true.
     """
-    folded = {each: consequences(each, timeline) for each in timeline.interruptions}
-    covered = {each for events, moves in folded.values() for each in (*events, *moves)}
+    folded = {interruption: consequences(interruption, timeline) for interruption in timeline.interruptions}
+    covered = {record for events, moves in folded.values() for record in (*events, *moves)}
     groups: dict[int, list[Move]] = {}
     for move in timeline.moves:
         if move not in covered:
             groups.setdefault(move.group, []).append(move)
     # Skip "suspect" events: each ends in a refutation or a death, which has its own line.
-    members = [each for each in timeline.members if each.event != "suspect" and each not in covered]
+    members = [member for member in timeline.members if member.event != "suspect" and member not in covered]
     summarise = is_large(len(timeline.speakers)) and not everything
     unrecovered = unrecovered_members(timeline) if summarise else set()
-    died = {each.node for each in members if each.event == "dead"}
-    failed = {(each.node, each.peer) for each in timeline.sessions if each.event != "up"}
-    member_groups = _alike(members, lambda each: (each.event, each in unrecovered))
-    session_groups = _alike(timeline.sessions, lambda each: (each.peer, each.event, each.detail))
+    died = {member.node for member in members if member.event == "dead"}
+    failed = {(session.node, session.peer) for session in timeline.sessions if session.event != "up"}
+    member_groups = _alike(members, lambda member: (member.event, member in unrecovered))
+    session_groups = _alike(timeline.sessions, lambda session: (session.peer, session.event, session.detail))
     found = [
-        *(_of_interruption(each, moves, len(timeline.speakers)) for each, (_, moves) in folded.items()),
+        *(
+            _of_interruption(interruption, moves, len(timeline.speakers))
+            for interruption, (_, moves) in folded.items()
+        ),
         *(_of_gap(gap) for gap in timeline.unwitnessed if gap.node is None),
         *(_of_members(group, unrecovered, died) for group in member_groups),
         *(_of_sessions(group, failed) for group in session_groups),
@@ -187,29 +190,33 @@ def incidents(timeline: Timeline, *, everything: bool = False) -> list[Incident]
     ]
     if summarise:
         found = [
-            *(each for each in found if not each.routine),
-            *_combined(each for each in found if each.routine),
+            *(incident for incident in found if not incident.routine),
+            *_combined(incident for incident in found if incident.routine),
         ]
-    return sorted(found, key=lambda each: each.at)
+    return sorted(found, key=lambda incident: incident.at)
 
 
 def _combined(routine: Iterable[Incident]) -> Iterator[Incident]:
     """Combine each series of more than FEW equal routine incidents into one. Shorter series are yielded unchanged."""
     found: list[list[Incident]] = []
-    for each in sorted(routine, key=lambda each: (each.routine, each.at)):
-        if not found or found[-1][-1].routine != each.routine or each.at - found[-1][-1].at > SERIES_S:
+    for incident in sorted(routine, key=lambda incident: (incident.routine, incident.at)):
+        if (
+            not found
+            or found[-1][-1].routine != incident.routine
+            or incident.at - found[-1][-1].at > SERIES_S
+        ):
             found.append([])
-        found[-1].append(each)
+        found[-1].append(incident)
     for series in found:
         if len(series) <= FEW:
             yield from series
             continue
         first = series[0]
-        nodes = tuple(node for each in series for node in each.nodes)
+        nodes = tuple(node for incident in series for node in incident.nodes)
         text = (
             f"{_nodes(nodes)}: {first.routine} ({len(nodes)} times in {_seconds(series[-1].at - first.at)})"
         )
-        moves = tuple(move for each in series for move in each.moves)
+        moves = tuple(move for incident in series for move in incident.moves)
         yield Incident(first.at, first.kind, text, moves=moves, nodes=nodes, until=series[-1].at)
 
 
@@ -219,7 +226,7 @@ def _alike(events: Iterable[Event], key: Callable[[Event], tuple[object, ...]]) 
     last: dict[tuple[object, ...], list[Event]] = {}
     for event in events:
         group = last.get(key(event))
-        if group is None or event.at - group[0].at > 1.0 or any(each.node == event.node for each in group):
+        if group is None or event.at - group[0].at > 1.0 or any(other.node == event.node for other in group):
             group = []
             last[key(event)] = group
             found.append(group)
@@ -231,7 +238,7 @@ def _of_interruption(interruption: Interruption, moves: Sequence[Move], speakers
     at = interruption.at
     nodes = interruption.nodes
     words = {"its": "their", "s": "s"} if len(nodes) > 1 else {"its": "its", "s": ""}
-    what, why = (each.format_map(words) for each in _SILENCES[interruption.kind])
+    what, why = (template.format_map(words) for template in _SILENCES[interruption.kind])
     subject = f"{_nodes(nodes)}: {what}"
     # Say that all nodes lost their links only if there are more than two. With two, one lost link isolates both.
     if interruption.all_nodes and len(nodes) == speakers > 2:
@@ -289,7 +296,7 @@ def _of_members(
     line that involves either is not marked as routine, so that it is not hidden in a summary line.
     """
     first = events[0]
-    nodes = tuple(each.node for each in events)
+    nodes = tuple(event.node for event in events)
     if first in unrecovered:
         return Incident(first.at, "member", f"{_nodes(nodes)}: {_UNRECOVERED[first.event]}", nodes=nodes)
     detail = f" ({first.detail})" if first.detail and len(events) == 1 else ""
@@ -307,7 +314,7 @@ def _of_sessions(events: Sequence[SessionEvent], failed: Container[tuple[str, st
     first = events[0]
     why = f": {first.detail}" if first.detail else ""
     what = f"BGP session with {first.peer} {first.event}{why}"
-    nodes = tuple(each.node for each in events)
+    nodes = tuple(event.node for event in events)
     routine = "" if any((node, first.peer) in failed for node in nodes) else what
     return Incident(first.at, "session", f"{_nodes(nodes)}: {what}", nodes=nodes, routine=routine)
 
@@ -334,9 +341,9 @@ def _of_report(report: DeathReport) -> Incident:
 def _of_resets(resets: DeathResets) -> Incident:
     total = sum(resets.connections.values())
     targets = (
-        f"{resets.connections[each]} {_TARGETS.get(each, each)}"
-        for each in _TARGETS | resets.connections
-        if each in resets.connections
+        f"{resets.connections[target]} {_TARGETS.get(target, target)}"
+        for target in _TARGETS | resets.connections
+        if target in resets.connections
     )
     way = "to or through" if "throughNode" in resets.connections else "to"
     what = f"1 connection {way} it was" if total == 1 else f"{total} connections {way} it were"
@@ -380,8 +387,8 @@ def _of_moves(moves: Sequence[Move]) -> Incident:
     if contested := sum(move.contested for move in moves):
         text += "; contested" if contested == len(moves) else f"; {contested} contested"
     outage = first.begins_outage or any(move.ends_outage for move in moves)
-    slowest = max(moves, key=lambda move: sum(each.seconds for each in move.waits))
-    waits = tuple(_wait(slowest, each) for each in slowest.waits)
+    slowest = max(moves, key=lambda move: sum(wait.seconds for wait in move.waits))
+    waits = tuple(_wait(slowest, wait) for wait in slowest.waits)
     detail = _phases(slowest) if outage else ""
     found = Incident(first.at, "outage" if outage else "move", text, detail, tuple(moves), waits)
     node = first.previous if first.cause in OF_PREVIOUS else first.owner
@@ -402,7 +409,7 @@ def _why(move: Move) -> str:
 
 def _of_outages(outages: Sequence[Unannounced], now: float) -> Incident:
     first = outages[0]
-    times = sorted((each.ended_at or now) - each.at for each in outages)
+    times = sorted((outage.ended_at or now) - outage.at for outage in outages)
     length = _range(times) + (" so far" if first.ended_at is None else "")
     text = f"{_addresses(outages)} announced by no node for {length}: {reason_in_words(first.reason)}"
     return Incident(first.at, "outage", text, unannounced=tuple(outages))
@@ -424,25 +431,25 @@ def _phases(move: Move) -> str:
     if len(move.phases) < 2:
         return ""
     first, *later = move.phases
-    steps = (f"{_PHASES.get(each.name, each.name)} +{_seconds(each.at - first.at)}" for each in later)
+    steps = (f"{_PHASES.get(phase.name, phase.name)} +{_seconds(phase.at - first.at)}" for phase in later)
     return ", ".join([_PHASES.get(first.name, first.name), *steps])
 
 
 def _two_owners(timeline: Timeline) -> Iterator[Incident]:
     """Yield incidents for the periods in which several nodes announced one address, as after a partition."""
     periods = sorted(
-        (period.start, period.end, period.owners, each.address)
-        for each in timeline.addresses
-        for period in each.periods
+        (period.start, period.end, period.owners, history.address)
+        for history in timeline.addresses
+        for period in history.periods
         if period.owners is not None and len(period.owners) > 1
     )
     cuts = [index for index in range(1, len(periods)) if periods[index][0] - periods[index - 1][0] > GROUP_S]
     for start, end in pairwise([0, *cuts, len(periods)] if periods else []):
         group = periods[start:end]
-        addresses = {each[3] for each in group}
+        addresses = {contest[3] for contest in group}
         what = f"{len(addresses)} addresses" if len(addresses) > 1 else group[0][3]
-        nodes = _nodes(node for each in group for node in each[2])
-        longest = _seconds(max(each[1] - each[0] for each in group))
+        nodes = _nodes(node for contest in group for node in contest[2])
+        longest = _seconds(max(contest[1] - contest[0] for contest in group))
         yield Incident(group[0][0], "outage", f"{what} had two owners for {longest}, among {nodes}")
 
 
@@ -487,12 +494,17 @@ def show(
     if not timeline.moves:
         period = "that period" if past else f"the last {_seconds(timeline.until - timeline.since)}"
         say(console, f"No move is on record for {period}.")
-    for each in timeline.addresses if len(timeline.addresses) <= 2 and not past else ():
-        if each.periods and each.periods[-1].end == timeline.until and each.periods[-1].owners is not None:
+    for history in timeline.addresses if len(timeline.addresses) <= 2 and not past else ():
+        if (
+            history.periods
+            and history.periods[-1].end == timeline.until
+            and history.periods[-1].owners is not None
+        ):
             say(
-                console, f"{each.address} is now announced by {_nodes(each.periods[-1].owners) or 'no node'}."
+                console,
+                f"{history.address} is now announced by {_nodes(history.periods[-1].owners) or 'no node'}.",
             )
-    if any(len(each.moves or each.unannounced) > 1 for each in lines):
+    if any(len(incident.moves or incident.unannounced) > 1 for incident in lines):
         footnote(console, "Name a Service or an address to see its moves alone; --json lists all.")
     if len(lines) < len(incidents(timeline, everything=True)):
         footnote(console, "Routine events are combined; --all shows each.")
@@ -501,10 +513,16 @@ def show(
 
 def _faults(timeline: Timeline) -> Iterator[str]:
     """Yield the phrases of the fault summary that heads a large cluster's timeline, where faults are easily missed."""
-    interrupted = [node for each in timeline.interruptions for node in each.nodes]
+    interrupted = [node for interruption in timeline.interruptions for node in interruption.nodes]
     # Skip deaths that an interruption explains: an isolated speaker declares healthy nodes dead.
-    explained = {event for each in timeline.interruptions for event in consequences(each, timeline).events}
-    if dead := [each.node for each in timeline.members if each.event == "dead" and each not in explained]:
+    explained = {
+        event
+        for interruption in timeline.interruptions
+        for event in consequences(interruption, timeline).events
+    }
+    if dead := [
+        member.node for member in timeline.members if member.event == "dead" and member not in explained
+    ]:
         yield f"{_nodes(dead)} declared dead"
     if interrupted:
         yield f"{_nodes(interrupted)} paused or cut off"
@@ -513,22 +531,22 @@ def _faults(timeline: Timeline) -> Iterator[str]:
         yield f"{some(sorted({move.address for move in gaps}), ', ')} without an owner for up to {longest}"
     if lost := {move.address for move in timeline.moves if move.begins_outage}:
         yield f"{some(sorted(lost), ', ')} left for no node"
-    if others := {each.address for each in timeline.unannounced if each.outage} - lost:
+    if others := {outage.address for outage in timeline.unannounced if outage.outage} - lost:
         yield f"{some(sorted(others), ', ')} announced by no node"
     if shared := [
-        (each.address, period.end - period.start)
-        for each in timeline.addresses
-        for period in each.periods
+        (history.address, period.end - period.start)
+        for history in timeline.addresses
+        for period in history.periods
         if len(period.owners or ()) > 1
     ]:
         addresses, seconds = zip(*shared, strict=True)
         yield f"{some(sorted(set(addresses)), ', ')} with two owners for up to {_seconds(max(seconds))}"
     unrecovered = unrecovered_members(timeline) - explained
     for event, text in _UNRECOVERED.items():
-        if nodes := _nodes(each.node for each in unrecovered if each.event == event):
+        if nodes := _nodes(session.node for session in unrecovered if session.event == event):
             yield f"{nodes} {text}"
-    if failed := _nodes(each.node for each in timeline.sessions if each.event != "up"):
-        down = _nodes(each.node for each in unrecovered_sessions(timeline))
+    if failed := _nodes(session.node for session in timeline.sessions if session.event != "up"):
+        down = _nodes(session.node for session in unrecovered_sessions(timeline))
         yield f"BGP sessions failed on {failed}" + (
             f", with no recovery on record for {down}" if down else ""
         )
@@ -536,21 +554,23 @@ def _faults(timeline: Timeline) -> Iterator[str]:
 
 def _notes(timeline: Timeline) -> Iterator[str]:
     problems: dict[str, list[str]] = {}
-    for each in timeline.speakers:
-        if each.problem:
-            problems.setdefault(each.problem.partition(":")[0], []).append(each.node)
+    for speaker in timeline.speakers:
+        if speaker.problem:
+            problems.setdefault(speaker.problem.partition(":")[0], []).append(speaker.node)
     for problem, nodes in problems.items():
         yield f"the history of {_nodes(nodes)} comes from the other speakers: {problem}"
-    if timeline.reporters and all(each.problem for each in timeline.reporters):
+    if timeline.reporters and all(reporter.problem for reporter in timeline.reporters):
         first = timeline.reporters[0]
         yield f"reports may be missing, since no reporter can be read; on {first.node} {first.problem}"
     wrong = [
-        f"{each.node} by {each.clock_offset_s:+.1f} s"
-        for each in timeline.speakers
-        if each.clock_offset_s is not None
-        and abs(each.clock_offset_s) > CLOCK_OFF_S + (each.uncertainty_s or 0)
+        f"{speaker.node} by {speaker.clock_offset_s:+.1f} s"
+        for speaker in timeline.speakers
+        if speaker.clock_offset_s is not None
+        and abs(speaker.clock_offset_s) > CLOCK_OFF_S + (speaker.uncertainty_s or 0)
     ]
     if wrong:
         yield f"times are by this machine's clock; logs differ on {some(wrong, ', ')}"
-    if (worst := max((each.uncertainty_s or 0.0 for each in timeline.speakers), default=0.0)) > UNCERTAIN_S:
+    if (
+        worst := max((speaker.uncertainty_s or 0.0 for speaker in timeline.speakers), default=0.0)
+    ) > UNCERTAIN_S:
         yield f"speakers answered slowly, so times may be off by {_seconds(worst)}"

@@ -58,19 +58,22 @@ def interruptions(
     record = _Record(sources, gone)
     own = record.own_absences()
     found = [
-        *_together(each for each in own if each.kind is not Silence.PAUSED),
-        *_together(each for each in own if each.kind is Silence.PAUSED),
+        *_together(absence for absence in own if absence.kind is not Silence.PAUSED),
+        *_together(absence for absence in own if absence.kind is Silence.PAUSED),
         *_together(record.unexplained_absences(own)),
     ]
-    return sorted(filter(None, (record.interruption(each, now) for each in found)), key=lambda each: each.at)
+    return sorted(
+        filter(None, (record.interruption(group, now) for group in found)),
+        key=lambda interruption: interruption.at,
+    )
 
 
 def _together(absences: Iterable[_Absence]) -> list[list[_Absence]]:
     """Group the absences that begin within TOGETHER_S and all overlap."""
     groups: list[list[_Absence]] = []
-    for absence in sorted(absences, key=lambda each: each.start):
+    for absence in sorted(absences, key=lambda absence: absence.start):
         last = groups[-1] if groups else []
-        if last and absence.start < min(last[0].start + TOGETHER_S, *(each.end for each in last)):
+        if last and absence.start < min(last[0].start + TOGETHER_S, *(absence.end for absence in last)):
             last.append(absence)
         else:
             groups.append([absence])
@@ -98,8 +101,12 @@ class _Record:
         run = source.run
         started = source.started
         self._runs[run.node].append(source)
-        heard = [(each.at, each.node) for each in run.sightings.entries if each.event == "announced"]
-        for entry in (each for each in news(run) if each.name != run.node):
+        heard = [
+            (sighting.at, sighting.node)
+            for sighting in run.sightings.entries
+            if sighting.event == "announced"
+        ]
+        for entry in (entry for entry in news(run) if entry.name != run.node):
             if entry.event in ("joined", "alive", "limited", "restored"):
                 heard.append((entry.at, entry.name))
             elif entry.event == "dead":
@@ -115,7 +122,9 @@ class _Record:
     def own_absences(self) -> list[_Absence]:
         """Return the pauses and link losses that nodes recorded about themselves. Those of one node do not overlap."""
         signs = [(source, [*_deafness(source), *_withdrawals(source)]) for source in self._sources]
-        unplugged = [each.start for _, own in signs for each in own if each.kind is Silence.NO_CARRIER]
+        unplugged = [
+            absence.start for _, own in signs for absence in own if absence.kind is Silence.NO_CARRIER
+        ]
         found = []
         for source, own in signs:
             node = source.run.node
@@ -129,7 +138,9 @@ class _Record:
                 for span in limited(source)
                 if any(abs(span.start - at) < NOTICED_S for at in lost)
             )
-            for sign in sorted(own, key=lambda each: each.start + (EDGE_S if each.kind is None else 0.0)):
+            for sign in sorted(
+                own, key=lambda absence: absence.start + (EDGE_S if absence.kind is None else 0.0)
+            ):
                 if sign.start >= reached:
                     absence = self._dated(sign)
                     reached = absence.end
@@ -149,8 +160,10 @@ class _Record:
         end = min(sign.end, contact)
         if sign.kind is Silence.PAUSED:
             return sign._replace(end=end)
-        judged = any(sign.start < each.at < end + NOTICED_S for each in self._declarations[sign.node])
-        heard = (each.heard for each in self._deaths(sign.node) if each.heard is not None)
+        judged = any(
+            sign.start < declaration.at < end + NOTICED_S for declaration in self._declarations[sign.node]
+        )
+        heard = (death.heard for death in self._deaths(sign.node) if death.heard is not None)
         start = next((at for at in heard if abs(at - sign.start) < EDGE_S), sign.start)
         return sign._replace(start=start, end=contact if judged else end)
 
@@ -163,11 +176,13 @@ class _Record:
             for death in self._deaths(node):
                 span = Span(_silent_since(death), death.back)
                 source = self._running(node, span)
-                absent = {each.node for each in own if each.start < span.end and span.start < each.end}
+                absent = {
+                    absence.node for absence in own if absence.start < span.end and span.start < absence.end
+                }
                 if source is None or span.end == inf or node in absent or _has_stalled(source, span):
                     continue
                 voters = self._observers(span) - absent - {node}
-                agree = {each.observer for each in self._declarations_about(node, span)}
+                agree = {declaration.observer for declaration in self._declarations_about(node, span)}
                 if 2 * len(agree & voters) > len(voters):
                     yield _Absence(*span, node, Silence.UNREACHABLE)
 
@@ -177,8 +192,8 @@ class _Record:
         Returns None unless all nodes lost their links, or the ring declared one of the absent nodes dead.
         """
         kind = _kind(group)
-        common = Span(max(each.start for each in group), min(each.end for each in group))
-        others = self._runs.keys() - {each.node for each in group}
+        common = Span(max(absence.start for absence in group), min(absence.end for absence in group))
+        others = self._runs.keys() - {absence.node for absence in group}
         all_nodes = (
             kind in _OF_WITHDRAWAL.values()
             and len(group) > 1
@@ -186,14 +201,16 @@ class _Record:
             and not any(self._running(node, Span(common.start, common.start)) for node in others)
         )
         if not all_nodes:
-            group = [each for each in group if self._was_missed(each)]
+            group = [absence for absence in group if self._was_missed(absence)]
             if not group:
                 return None
             kind = _kind(group)
-        nodes = {each.node for each in group}
-        span = Span(min(each.start for each in group), max(each.end for each in group))
-        first_back = min(each.end for each in group)
-        declarations = [each.at for node in nodes for each in self._declarations_about(node, span)]
+        nodes = {absence.node for absence in group}
+        span = Span(min(absence.start for absence in group), max(absence.end for absence in group))
+        first_back = min(absence.end for absence in group)
+        declarations = [
+            declaration.at for node in nodes for declaration in self._declarations_about(node, span)
+        ]
         return Interruption(
             at=round(span.start, 3),
             kind=kind,
@@ -214,38 +231,54 @@ class _Record:
 
     def _taken_for_dead(self, nodes: set[str], span: Span) -> set[str]:
         """Return the other nodes that ran throughout `span`, and that only `nodes` declared dead."""
-        declarations = (each for node in nodes for each in self._declarations[node] if _within(each, span))
+        declarations = (
+            declaration
+            for node in nodes
+            for declaration in self._declarations[node]
+            if _within(declaration, span)
+        )
         return {
             other
-            for other in {each.node for each in declarations} - nodes
+            for other in {declaration.node for declaration in declarations} - nodes
             if self._running(other, span)
-            and all(each.observer in nodes for each in self._declarations_about(other, span))
+            and all(declaration.observer in nodes for declaration in self._declarations_about(other, span))
         }
 
     def _deaths(self, node: str) -> list[Departure]:
-        return [each for each in self._gone.get(node, ()) if each.event == "dead"]
+        return [gone for gone in self._gone.get(node, ()) if gone.event == "dead"]
 
     def _declarations_about(self, node: str, span: Span) -> list[_Declaration]:
-        return [each for each in self._declarations[node] if each.node == node and _within(each, span)]
+        return [
+            declaration
+            for declaration in self._declarations[node]
+            if declaration.node == node and _within(declaration, span)
+        ]
 
     def _running(self, node: str, span: Span) -> Source | None:
         """Return the journal of the node's speaker process that ran throughout `span`, or None."""
         runs = self._runs.get(node, ())
-        return next((each for each in runs if _contains(each.covers(each.run.local), span)), None)
+        return next(
+            (
+                speaker_run
+                for speaker_run in runs
+                if _contains(speaker_run.covers(speaker_run.run.local), span)
+            ),
+            None,
+        )
 
     def _observers(self, span: Span) -> set[str]:
         return {
-            each.run.node
-            for each in self._sources
-            if each.run.members.until and _contains(each.covers(each.run.members), span)
+            source.run.node
+            for source in self._sources
+            if source.run.members.until and _contains(source.covers(source.run.members), span)
         }
 
 
 def _deafness(source: Source) -> list[_Absence]:
     """Return the periods in which a node's ARP/NDP responder was paused, or got no reply from any host."""
     run = source.run
-    stalled = [each.start for each in stalls(source)]
-    written = [source.started + each.at for log in (run.members, run.claims) for each in log.entries]
+    stalled = [stall.start for stall in stalls(source)]
+    written = [source.started + entry.at for log in (run.members, run.claims) for entry in log.entries]
     found: list[_Absence] = []
     for start, heard in deaf(source):
         end = heard - DEAF_S
@@ -271,7 +304,7 @@ def _withdrawals(source: Source) -> Iterator[_Absence]:
     A period can outlast the link failure, because a speaker waits before it uses a restored link again.
     """
     ends = [span.end for span in limited(source)]
-    ends += (source.started + each.at for each in source.run.claims.entries if each.event == "announced")
+    ends += (source.started + claim.at for claim in source.run.claims.entries if claim.event == "announced")
     ends.sort()
     reached = -inf
     for entry in source.run.claims.entries:
@@ -284,7 +317,7 @@ def _withdrawals(source: Source) -> Iterator[_Absence]:
 
 def _kind(group: Iterable[_Absence]) -> Silence:
     """Return the common kind of a group of absences, or CUT_OFF if their kinds differ or are unknown."""
-    kinds = {each.kind for each in group if each.kind is not None}
+    kinds = {absence.kind for absence in group if absence.kind is not None}
     return next(iter(kinds)) if len(kinds) == 1 else Silence.CUT_OFF
 
 
@@ -293,7 +326,7 @@ def _silent_since(death: Departure) -> float:
 
 
 def _has_stalled(source: Source, span: Span) -> bool:
-    stalled = (source.started + each.at for each in source.run.local.entries if each.event == "stalled")
+    stalled = (source.started + entry.at for entry in source.run.local.entries if entry.event == "stalled")
     return any(span.start - TOGETHER_S < at < span.end for at in stalled)
 
 

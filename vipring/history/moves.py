@@ -63,7 +63,7 @@ class History:
     ) -> None:
         self._address = address
         self.services = tuple(sorted(known.services))
-        credible = (each for each in known.vacancies if not _from_cut_off(each, gone))
+        credible = (vacancy for vacancy in known.vacancies if not _from_cut_off(vacancy, gone))
         self._vacancies = sorted(credible, key=lambda report: report.at)
         self._sightings = known.sightings
         self._gone = gone
@@ -116,11 +116,11 @@ class History:
         return _End(min([limit, *later]), known=False)
 
     def _vacancy(self, start: float, end: float) -> TimedEntry | None:
-        return next((each for each in self._vacancies if start < each.at < end), None)
+        return next((vacancy for vacancy in self._vacancies if start < vacancy.at < end), None)
 
     def _release(self, start: float, end: float) -> TimedEntry | None:
-        released = (each for each in self._vacancies if each.entry.cause == Cause.RELEASED)
-        return next((each for each in released if start < each.at < end), None)
+        released = (vacancy for vacancy in self._vacancies if vacancy.entry.cause == Cause.RELEASED)
+        return next((release for release in released if start < release.at < end), None)
 
     def _departure(self, tenure: Tenure, limit: float) -> Departure | None:
         """Return the owner's death or graceful leave that ended the ownership period `tenure`, or None.
@@ -132,9 +132,9 @@ class History:
         # which it returned before then, because those were only ring partitions.
         kept_until = -inf if tenure.reason or tenure.confirmed == inf else tenure.confirmed
         during = [
-            each
-            for each in self._gone.get(tenure.node, ())
-            if tenure.start < each.at and _gone_since(each) < limit and each.back >= kept_until
+            gone
+            for gone in self._gone.get(tenure.node, ())
+            if tenure.start < gone.at and _gone_since(gone) < limit and gone.back >= kept_until
         ]
         return during[-1] if during and during[-1].back >= limit - DISAGREE_S else None
 
@@ -238,16 +238,16 @@ class History:
         """
         node = report.entry.node
         same = (
-            each.entry
-            for each in self._sightings
-            if each.entry.node == node and abs(each.at - report.at) < SAME_S
+            sighting.entry
+            for sighting in self._sightings
+            if sighting.entry.node == node and abs(sighting.at - report.at) < SAME_S
         )
         for entry in (report.entry, *same):
             if entry.cause != Cause.UNKNOWN and (
                 entry.cause not in OF_PREVIOUS or entry.previous == previous
             ):
                 return entry.cause
-        return Cause.NODE_DEAD if any(each.name == "lastHeard" for each in phases) else Cause.UNKNOWN
+        return Cause.NODE_DEAD if any(phase.name == "lastHeard" for phase in phases) else Cause.UNKNOWN
 
     def _loss(self, index: int, now: float) -> Move | None:
         """Return a move with no new owner if the address was released or orphaned after ownership period `index`."""
@@ -257,7 +257,7 @@ class History:
         vacancy = self._vacancy(tenure.start, after.start if after is not None else inf)
         if end.at == inf or (after is not None and (vacancy is None or after.start <= end.at)):
             return None
-        second = any(each.at > end.at and each.known for each in self._ends[:index])
+        second = any(ending.at > end.at and ending.known for ending in self._ends[:index])
         if vacancy is None and (second or now - end.at < TAKEOVER_S):
             return None
         report = vacancy or tenure.report
@@ -276,8 +276,8 @@ class History:
         """Split `period` into the intervals in which the address had the same owners."""
         if not self._tenures:
             return ()
-        times = [each.start for each in self._tenures] + [each.at for each in self._ends]
-        times += [each.at for each in self._vacancies] + [at for span in self._blind for at in span]
+        times = [tenure.start for tenure in self._tenures] + [ending.at for ending in self._ends]
+        times += [vacancy.at for vacancy in self._vacancies] + [at for span in self._blind for at in span]
         cuts = sorted({period.start, period.end, *(at for at in times if period.start < at < period.end)})
         found: list[Period] = []
         begun = 0
@@ -285,7 +285,7 @@ class History:
         for start, end in pairwise(cuts):
             middle = (start + end) / 2
             before = begun
-            begun = bisect_right(self._tenures, middle, key=lambda each: each.start)
+            begun = bisect_right(self._tenures, middle, key=lambda tenure: tenure.start)
             active = [index for index in (*active, *range(before, begun)) if self._ends[index].at > middle]
             if not self._exists(begun, middle):
                 continue
@@ -294,7 +294,7 @@ class History:
                 found[-1] = Period(found[-1].start, round(end, 3), owners)
             else:
                 found.append(Period(round(start, 3), round(end, 3), owners))
-        return tuple(each for each in found if each.start < each.end)
+        return tuple(period for period in found if period.start < period.end)
 
     def _exists(self, begun: int, at: float) -> bool:
         """Return whether a Service had the address at time `at`.
@@ -313,14 +313,14 @@ class History:
         """
         blind = any(span.start < at < span.end for span in self._blind)
         tenures = (self._tenures[index] for index in active)
-        owners = {each.node for each in tenures if not blind or at < each.confirmed}
+        owners = {tenure.node for tenure in tenures if not blind or at < tenure.confirmed}
         return tuple(sorted(owners)) if owners or not blind else None
 
 
 def _from_cut_off(vacancy: TimedEntry, gone: Mapping[str, Sequence[Departure]]) -> bool:
     """Return whether an "owner died" entry comes from an isolated speaker, which considers all others dead."""
     own = gone.get(vacancy.source.run.node, ())
-    cut_off = any(each.event == "dead" and each.at - DISAGREE_S < vacancy.at < each.back for each in own)
+    cut_off = any(loss.event == "dead" and loss.at - DISAGREE_S < vacancy.at < loss.back for loss in own)
     return cut_off and vacancy.entry.cause == Cause.NODE_DEAD
 
 
@@ -361,7 +361,9 @@ def _phases(tenure: Tenure, end: _End) -> list[Phase]:
 
 
 def _ordered(phases: list[Phase]) -> tuple[Phase, ...]:
-    return tuple(Phase(each.name, round(each.at, 3)) for each in sorted(phases, key=lambda each: each.at))
+    return tuple(
+        Phase(phase.name, round(phase.at, 3)) for phase in sorted(phases, key=lambda phase: phase.at)
+    )
 
 
 def _why_silent(tenure: Tenure, end: _End) -> Cause:

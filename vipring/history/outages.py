@@ -41,14 +41,14 @@ def combine(
 
     An announcement on record outweighs a lapse.
     """
-    if not lapses or (not moves and any(each.owners for each in periods)):
+    if not lapses or (not moves and any(period.owners for period in periods)):
         return Combined(list(moves), tuple(periods), [])
     explained: dict[Move, Move] = {}
     found: list[Lapse] = []
     for loss, arrival in _vacancies(moves):
         span = Span(loss.at if loss else -inf, arrival.at if arrival else inf)
         inside = _fitted(lapses, span)
-        gapless = all(one.end == other.start for one, other in pairwise(inside))
+        gapless = all(earlier.end == other.start for earlier, other in pairwise(inside))
         if inside and loss is not None and inside[0].start == loss.at:
             explained[loss] = _loss(loss, inside[0])
         if inside and arrival is not None and inside[-1].end == arrival.at:
@@ -56,7 +56,7 @@ def combine(
                 arrival, inside[-1], loss if gapless and loss in explained else None
             )
         found += inside
-    return Combined([explained.get(each, each) for each in moves], _periods(periods, found, period), found)
+    return Combined([explained.get(move, move) for move in moves], _periods(periods, found, period), found)
 
 
 def _vacancies(moves: Sequence[Move]) -> Iterator[tuple[Move | None, Move | None]]:
@@ -71,11 +71,11 @@ def _vacancies(moves: Sequence[Move]) -> Iterator[tuple[Move | None, Move | None
 def _fitted(lapses: Sequence[Lapse], span: Span) -> list[Lapse]:
     """Cut the lapses to a time without a layer 2 owner, and close the short gaps around them."""
     cut = (
-        each._replace(start=max(round(each.start, 3), span.start), end=min(round(each.end, 3), span.end))
-        for each in lapses
+        lapse._replace(start=max(round(lapse.start, 3), span.start), end=min(round(lapse.end, 3), span.end))
+        for lapse in lapses
     )
     found: list[Lapse] = []
-    for lapse in (each for each in cut if each.start < each.end):
+    for lapse in (lapse for lapse in cut if lapse.start < lapse.end):
         reached = found[-1].end if found else span.start
         if lapse.start - reached >= JOIN_S:
             found.append(lapse)
@@ -114,11 +114,11 @@ def _periods(periods: Sequence[Period], lapses: Sequence[Lapse], period: Span) -
     first = round(period.start, 3)
     last = round(period.end, 3)
     spans: list[Period | Lapse] = [*periods, *lapses]
-    times = {at for each in spans for at in (each.start, each.end) if first < at < last}
+    times = {at for span in spans for at in (span.start, span.end) if first < at < last}
     found: list[Period] = []
     for start, end in pairwise(sorted({first, last, *times})):
-        known = next((each for each in periods if each.start <= start < each.end), None)
-        lapse = next((each for each in lapses if each.start <= start < each.end), None)
+        known = next((period for period in periods if period.start <= start < period.end), None)
+        lapse = next((lapse for lapse in lapses if lapse.start <= start < lapse.end), None)
         if lapse is not None and not (known and known.owners):
             known = Period(start, end, (), lapse.reason) if is_outage(lapse.reason) else None
         if known is None:

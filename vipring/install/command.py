@@ -102,7 +102,9 @@ def manifests(
     files = [*_FILES, *["secret-job/job.yaml"] * secret_job, *["reporter.yaml"] * reporter]
     first, *trees = adapted(_shipped(*files), home, image)
     if image is None:
-        _check_default(next(each["image"] for tree in trees for each in containers(tree)), present.speakers)
+        _check_default(
+            next(container["image"] for tree in trees for container in containers(tree)), present.speakers
+        )
     if present.has_secret:
         tell(f"the ring keeps its key: Secret {home}/{RING_KEY_NAME} exists, and is left out")
     elif present.speakers and not secret_job:
@@ -131,7 +133,7 @@ def _check_reporter(present: _Present, *, wanted: bool) -> None:
     them.
     """
     if wanted and present.version is not None and present.version < _POLICIES_SINCE:
-        needed, found = (".".join(map(str, each)) for each in (_POLICIES_SINCE, present.version))
+        needed, found = (".".join(map(str, version)) for version in (_POLICIES_SINCE, present.version))
         fail(f"--reporter: its admission policies need Kubernetes {needed} or later, and this is {found}")
     if present.has_reporter and not wanted:
         tell("the reporter is left out, so it keeps its version: --reporter upgrades it too")

@@ -127,7 +127,7 @@ class ServingPod(Object, frozen=True):
     def tcp_ports(self) -> list[ContainerPort]:
         """The declared TCP ports, with those of the init containers, which may be sidecars."""
         containers = (*self.spec.containers, *self.spec.init_containers)
-        return [port for each in containers for port in each.ports if port.protocol == "TCP"]
+        return [port for container in containers for port in container.ports if port.protocol == "TCP"]
 
 
 class _ConfigMapReference(Object, frozen=True):

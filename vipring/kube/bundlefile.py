@@ -78,15 +78,15 @@ def read(path: Path, model: type[T]) -> T:
         raise BundleError(f"{path}: it is not a support bundle; {_ALLOWED}") from None
     except OSError as error:
         raise BundleError(f"{path}: {error.strerror}") from None
-    # `Header` and `model` are both Struct classes, but mypy cannot infer that from the tuple.
-    wanted = {each.name for kind in (Header, model) for each in msgspec.structs.fields(kind)}  # type: ignore[arg-type]
+    fields = [*msgspec.structs.fields(Header), *msgspec.structs.fields(model)]
+    wanted = {field.name for field in fields}
     undecoded = msgspec.defstruct("Parts", [(name, msgspec.Raw, msgspec.Raw()) for name in wanted])
     try:
         parts = msgspec.structs.asdict(msgspec.json.decode(data, type=undecoded))
     except _UNDECODABLE:
         raise BundleError(f"{path}: it is not a support bundle; {_ALLOWED}") from None
     left = MOST_MEMORY - len(data)
-    for part in (memoryview(each) for each in parts.values() if not os.environ.get(LARGE)):
+    for part in (memoryview(part) for part in parts.values() if not os.environ.get(LARGE)):
         for at in range(0, len(part), _CHUNK):
             if (left := left - _memory(bytes(part[at : at + _CHUNK]))) < 0:
                 raise BundleError(

@@ -58,7 +58,7 @@ def reduced(tree: Tree) -> Tree:
     if kind == "ConfigMap":
         body = {"config": _without_passwords(_configuration(at(tree, "data").get("config", "")))}
     elif kind == "Pod":
-        containers = [_container(each) for each in tree["spec"]["containers"]]
+        containers = [_container(container) for container in tree["spec"]["containers"]]
         body = {"spec": {"nodeName": tree["spec"].get("nodeName", ""), "containers": containers}}
     else:
         body = {"spec": _without_passwords(at(tree, "spec")), "status": at(tree, "status")}
@@ -79,7 +79,9 @@ def _configuration(text: str) -> object:
 
 def _without_passwords(value: Any) -> Any:
     if isinstance(value, dict):
-        return {key: HIDDEN if key == "password" else _without_passwords(each) for key, each in value.items()}
+        return {
+            key: HIDDEN if key == "password" else _without_passwords(inner) for key, inner in value.items()
+        }
     return [*map(_without_passwords, value)] if isinstance(value, list) else value
 
 
@@ -123,7 +125,7 @@ class Censor:
 
     def __init__(self, secrets: Collection[str], names: Iterable[str]) -> None:
         shown = "\n".join(names)
-        ordinary = {each for each in secrets if _ORDINARY.fullmatch(each) or each in shown}
+        ordinary = {secret for secret in secrets if _ORDINARY.fullmatch(secret) or secret in shown}
         self._distinct = {*secrets} - ordinary
         either = "|".join(map(re.escape, sorted(ordinary, key=len, reverse=True))) or "(?!)"
         self._labelled = re.compile(rf"""((?i:password|secret|key|token)[\\"']*[:=][ \\"']*)(?:{either})""")
@@ -133,7 +135,7 @@ class Censor:
         if isinstance(value, str):
             return _TOKEN.sub(HIDDEN, self._labelled.sub(rf"\1{HIDDEN}", redacted(value, self._distinct)))
         if isinstance(value, dict):
-            return {key: self(each) for key, each in value.items()}
+            return {key: self(inner) for key, inner in value.items()}
         return [*map(self, value)] if isinstance(value, list | tuple) else value
 
 
@@ -142,5 +144,5 @@ def names_in(value: Any) -> Iterator[str]:
     if isinstance(value, str) and " " not in value:
         yield value
     elif isinstance(value, dict | list | tuple):
-        for each in value.values() if isinstance(value, dict) else value:
-            yield from names_in(each)
+        for inner in value.values() if isinstance(value, dict) else value:
+            yield from names_in(inner)

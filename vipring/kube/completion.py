@@ -31,12 +31,12 @@ def contexts(options: Options) -> list[str]:
 
 def namespaces(options: Options) -> list[str]:
     """Return the names of the cluster's namespaces."""
-    return [each["metadata"]["name"] for each in _listed(options, "Namespace")]
+    return [namespace["metadata"]["name"] for namespace in _listed(options, "Namespace")]
 
 
 def nodes(options: Options) -> list[str]:
     """Return the names of the cluster's nodes."""
-    return [each["metadata"]["name"] for each in _listed(options, "Node")]
+    return [node["metadata"]["name"] for node in _listed(options, "Node")]
 
 
 def services(options: Options) -> list[str]:
@@ -47,10 +47,10 @@ def services(options: Options) -> list[str]:
     given = options.get("namespace")
     near = given if given and given != NAMESPACE else "default"
     found = []
-    for each in _listed(options, "Service"):
-        if at(each, "spec").get("type") == "LoadBalancer":
-            namespace = each["metadata"]["namespace"]
-            name = each["metadata"]["name"]
+    for service in _listed(options, "Service"):
+        if at(service, "spec").get("type") == "LoadBalancer":
+            namespace = service["metadata"]["namespace"]
+            name = service["metadata"]["name"]
             found += [f"{namespace}/{name}", *((name, f"svc/{name}") if namespace == near else ())]
     return found
 

@@ -64,7 +64,7 @@ def meanings(text: str, namespaces: tuple[str, ...]) -> Meanings:
     first, slash, name = text.rpartition("/")
     if slash and first not in _SERVICE_KINDS:
         return Meanings((text,), text)
-    keys = [f"{each}/{name}" for each in namespaces]
+    keys = [f"{namespace}/{name}" for namespace in namespaces]
     return Meanings(tuple(dict.fromkeys([text, *keys] if slash else keys)), keys[0])
 
 

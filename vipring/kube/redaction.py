@@ -33,7 +33,9 @@ def secrets_in(tree: Tree) -> set[str]:
 
 def redacted(text: str, secrets: Collection[str]) -> str:
     """Replace each of `secrets` in `text` by "(hidden)". API server messages, for example, may quote an object."""
-    forms = {form for each in secrets for form in (each, each.strip(), json.dumps(each)[1:-1]) if form}
+    forms = {
+        form for secret in secrets for form in (secret, secret.strip(), json.dumps(secret)[1:-1]) if form
+    }
     for form in sorted(forms, key=len, reverse=True):
         text = text.replace(form, "(hidden)")
     return text
@@ -49,8 +51,8 @@ def _walk(value: object) -> Iterator[str]:
         yield from (
             _unless_path(name, word) for name, word in pairwise(map(str, value)) if _is_secret_flag(name)
         )
-        for each in value:
-            yield from _walk(each)
+        for item in value:
+            yield from _walk(item)
     elif isinstance(value, dict):
         name = str(value.get("name"))
         if _NAME.search(name):
@@ -73,8 +75,8 @@ def _unless_path(name: str, value: str) -> str:
 
 def _resolved(secrets: Iterable[str], env: object) -> Iterator[str]:
     """Yield the secrets, following each `$(NAME)` reference to its value in the container's `env`."""
-    variables = [each for each in env if isinstance(each, dict)] if isinstance(env, list) else []
-    values = {str(each.get("name")): str(each.get("value") or "") for each in variables}
+    variables = [variable for variable in env if isinstance(variable, dict)] if isinstance(env, list) else []
+    values = {str(variable.get("name")): str(variable.get("value") or "") for variable in variables}
     left = list(secrets)
     while left:
         secret = left.pop()

@@ -88,8 +88,8 @@ class Placement(Object, frozen=True):
         fields = {"metadata.name": node.metadata.name}
         terms = self.affinity.node_affinity.required_during_scheduling_ignored_during_execution.node_selector_terms
         return self.node_selector.items() <= labels.items() and any(
-            all(each.matches(labels) for each in term.match_expressions)
-            and all(each.matches(fields) for each in term.match_fields)
+            all(requirement.matches(labels) for requirement in term.match_expressions)
+            and all(requirement.matches(fields) for requirement in term.match_fields)
             for term in terms or [NodeTerm()]
         )
 
@@ -103,7 +103,7 @@ class Placement(Object, frozen=True):
                 not taint.key.startswith(OF_KUBERNETES)
                 or (taint.key in _DOWN and taint.effect == "NoSchedule")
             )
-            and not any(each.tolerates(taint) for each in self.tolerations or ())
+            and not any(toleration.tolerates(taint) for toleration in self.tolerations or ())
         ]
         return sorted(found, key=lambda taint: taint.key in _DOWN)
 
@@ -125,5 +125,6 @@ class PlacedNode(Node, frozen=True):
         if system != "linux":
             return f"runs {system}"
         return next(
-            (f"has the taint {each.key}" for each in _MANIFEST.obstacles(self) if each.key not in _DOWN), None
+            (f"has the taint {taint.key}" for taint in _MANIFEST.obstacles(self) if taint.key not in _DOWN),
+            None,
         )

@@ -165,9 +165,9 @@ class Baseline:
         nodes = {(item.kind, item.name): item.node for item in now}
         serving = _Addresses(
             address
-            for each in planned.allocations.values()
-            if each.problem != "noReadyEndpoint"
-            for address in each.ips
+            for allocation in planned.allocations.values()
+            if allocation.problem != "noReadyEndpoint"
+            for address in allocation.ips
         )
         expected = set()
         for item in self.expected:
@@ -224,7 +224,7 @@ def baseline_of(
     )
     excused = frozenset(item for item in lacking.union(down) if item.node not in replaced)
     partial = {item: up for item, up in _partial(reports).items() if item.node not in replaced}
-    services = {address: key for key, each in planned.allocations.items() for address in each.ips}
+    services = {address: key for key, allocation in planned.allocations.items() for address in allocation.ips}
     baseline = Baseline(
         frozenset(), lacking, excused, frozenset(skipped_peers), services, partial, _vrfs(planned)
     )
@@ -238,8 +238,13 @@ def missing(items: Iterable[Item], reports: Mapping[str, SpeakerReport]) -> Iter
     """Yield the items that the speakers' reports, keyed by node, show to be missing."""
 
     def addresses(protocol: str, *among: SpeakerReport) -> Iterator[str]:
-        announced = (each for report in among for each in report.announced if each.protocol == protocol)
-        return (address for each in announced for address in each.addresses)
+        announced = (
+            announcement
+            for report in among
+            for announcement in report.announced
+            if announcement.protocol == protocol
+        )
+        return (address for announcement in announced for address in announcement.addresses)
 
     answered = set(addresses(LAYER2, *reports.values()))
     sent = {node: _Addresses(addresses(BGP, report)) for node, report in reports.items()}
@@ -273,18 +278,18 @@ def unplanned(
     }
     lengths = {int(prefix.partition("/")[2]) for prefix in kept[BGP]} | {32, 128}
     routers = [parse(name) for name in {item.name for item in items if item.kind == SESSION}]
-    for each in sorted({each for report in reports.values() for each in report.announced}):
-        allocation = planned.allocations.get(each.service)
+    for announcement in sorted(
+        {announcement for report in reports.values() for announcement in report.announced}
+    ):
+        allocation = planned.allocations.get(announcement.service)
         if allocation is None or allocation.pool is None:
             continue
         addresses = [
-            address for text in each.addresses if text in allocation.ips and (address := parse(text))
+            address for text in announcement.addresses if text in allocation.ips and (address := parse(text))
         ]
-        if each.protocol == BGP:
+        if announcement.protocol == BGP:
             # MetalLB reports an address as announced even if no BGP session has its IP family. Ignore such addresses.
-            addresses = [
-                one for one in addresses if any(not to or to.version == one.version for to in routers)
-            ]
+            addresses = [ip for ip in addresses if any(not to or to.version == ip.version for to in routers)]
         around = {
             str(ip_network((address, length), strict=False))
             for address in addresses
@@ -293,13 +298,13 @@ def unplanned(
         }
         if (
             addresses
-            and around.isdisjoint(kept.get(each.protocol, around))
+            and around.isdisjoint(kept.get(announcement.protocol, around))
             and around.isdisjoint(skipped_addresses)
         ):
-            how = "by BGP" if each.protocol == BGP else "on layer 2"
+            how = "by BGP" if announcement.protocol == BGP else "on layer 2"
             why = allocation.problem or "no node may announce it"
             yield (
-                f"Service {shown(each.service)}: "
+                f"Service {shown(announcement.service)}: "
                 f"{addresses[0]} is announced {how} today, and vipring would not announce it ({why}): "
                 f"see `vipring plan --live`, or pass --skip-address {addresses[0]}"
             )
@@ -330,14 +335,15 @@ def routers_down(baseline: Baseline, reports: Mapping[str, SpeakerReport]) -> tu
     unreached = {item.name for item in baseline.lacking & baseline.excused} - reached
     return (
         [
-            f"no node has a BGP session with {each} today. {_skip_peer(each)}"
-            for each in nodes
-            if each in unreached
+            f"no node has a BGP session with {router} today. {_skip_peer(router)}"
+            for router in nodes
+            if router in unreached
         ],
         [
-            f"the BGP session with {each} is down today on {few(nodes[each])}, so the move does not wait for it there"
-            for each in nodes
-            if each not in unreached
+            f"the BGP session with {router} is down today on {few(nodes[router])}, "
+            "so the move does not wait for it there"
+            for router in nodes
+            if router not in unreached
         ],
     )
 
@@ -373,7 +379,7 @@ def sessions_down(status: SpeakerStatus, node: str, baseline: Baseline) -> str:
             down.append(peer)
     if not down:
         return ""
-    errors = "; ".join(f"{each.peer} ({shown(each.error or each.state, 500)})" for each in down)
+    errors = "; ".join(f"{peer.peer} ({shown(peer.error or peer.state, 500)})" for peer in down)
     return f"{node} has no BGP session with {errors}. {_skip_peer(router_of(down[0].peer))}"
 
 
@@ -417,13 +423,15 @@ def from_statuses(
     """
     announced = set()
     for protocol, found in statuses.items():
-        keys = (f"{each.get('serviceNamespace')}/{each.get('serviceName')}" for each in found)
+        keys = (f"{status.get('serviceNamespace')}/{status.get('serviceName')}" for status in found)
         announced |= {Announcement(protocol, key, tuple(sorted(addresses.get(key, ())))) for key in keys}
-    up = {terms.routers.get(name) for each in statuses.get(BGP, ()) for name in each.get("peers") or ()}
-    sessions = {each: each in up for each in terms.routed.get(node, ()) if ours and BGP in statuses}
+    up = {terms.routers.get(name) for status in statuses.get(BGP, ()) for name in status.get("peers") or ()}
+    sessions = {router: router in up for router in terms.routed.get(node, ()) if ours and BGP in statuses}
     sessions |= dict.fromkeys(filter(None, up), True)
     return SpeakerReport(
-        frozenset(announced), sessions, frozenset(each for each in statuses if ours or each in terms.reliable)
+        frozenset(announced),
+        sessions,
+        frozenset(protocol for protocol in statuses if ours or protocol in terms.reliable),
     )
 
 
@@ -449,8 +457,8 @@ def router_named(name: str) -> str:
 def _partial(reports: Mapping[str, SpeakerReport]) -> dict[Item, int]:
     return {
         Item(SESSION, node, router): up
-        for node, each in reports.items()
-        for router, up in each.partial.items()
+        for node, report in reports.items()
+        for router, up in report.partial.items()
     }
 
 
@@ -491,16 +499,18 @@ def _routes(planned: PlanResult) -> Iterator[tuple[Item, str]]:
             router = router_named(name)
             any_hop = any(route.next_hop for route in routes)
             yield from (
-                (Item(BGP, node, each.prefix), router) for each in routes if each.next_hop or not any_hop
+                (Item(BGP, node, route.prefix), router) for route in routes if route.next_hop or not any_hop
             )
 
 
 def _planned(planned: PlanResult) -> Iterator[Item]:
     # Keep only Service addresses. `planned.owners` also has virtual IPs that serve as BGP next hops, and these do not
     # appear in the speakers' announcement metric.
-    given = {address for each in planned.allocations.values() for address in each.ips}
+    given = {address for allocation in planned.allocations.values() for address in allocation.ips}
     yield from (
-        Item(LAYER2, each.node, one) for one, each in planned.owners.items() if each.node and one in given
+        Item(LAYER2, owner.node, address)
+        for address, owner in planned.owners.items()
+        if owner.node and address in given
     )
     yield from (item for item, _ in _routes(planned))
     for node, peers in planned.routes.items():
@@ -515,7 +525,7 @@ class _Addresses:
 
     @cached_property
     def _sorted(self) -> list[tuple[int, int]]:
-        return sorted((each.version, int(each)) for each in map(parse, self._texts) if each)
+        return sorted((address.version, int(address)) for address in map(parse, self._texts) if address)
 
     def any_in(self, prefix: str) -> bool:
         if prefix.partition("/")[0] in self._texts:

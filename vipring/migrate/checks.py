@@ -60,11 +60,11 @@ def of_labels(*workloads: Workload) -> Iterator[str]:
     A rollback with Helm 3 leaves that label on MetalLB's Pods, which would then count as already replaced.
     """
     patch = json.dumps({"spec": {"template": {"metadata": {"labels": {REVISION: None}}}}})
-    for each in workloads:
-        if each.revision and not each.ours:
-            kind, namespace, name = each.ref
+    for workload in workloads:
+        if workload.revision and not workload.ours:
+            kind, namespace, name = workload.ref
             yield (
-                f"{each.ref} has a label of an earlier move: "
+                f"{workload.ref} has a label of an earlier move: "
                 f"run `kubectl patch {kind.lower()} {name} -n {namespace} -p '{patch}'`, and wait for the new Pods"
             )
 
@@ -121,7 +121,7 @@ def service_lb(daemon_sets: Collection[Tree]) -> list[str]:
     """Return a warning if ServiceLB runs. `daemon_sets` are those with the label OF_SERVICE_LB."""
     if not daemon_sets:
         return []
-    names = few(sorted(each["metadata"]["name"] for each in daemon_sets))
+    names = few(sorted(daemon_set["metadata"]["name"] for daemon_set in daemon_sets))
     return [
         f"k3s's ServiceLB runs ({names}). It overwrites a Service's status at each change of its endpoints, "
         "so requests can fail during rollouts: turn it off, as docs/k3s.md says"

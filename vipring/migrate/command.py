@@ -223,7 +223,7 @@ def skips_of(
     return Skipped(
         nodes or (),
         peers or (),
-        [prefix_of(each) for each in addresses or ()],
+        [prefix_of(address) for address in addresses or ()],
         architectures or (),
         admission,
     )

@@ -163,7 +163,7 @@ class Draft:
             key = "rules" if ref.kind in ROLES else "subjects"
             live = bare(self.cluster.get(ref, tree))
             there = live.get(key) or []
-            united.append(live | {key: there + [each for each in tree.get(key) or () if each not in there]})
+            united.append(live | {key: there + [item for item in tree.get(key) or () if item not in there]})
         return self.put(united)
 
     def narrow(self, rbac: Store, others: Store) -> list[Action]:
@@ -195,7 +195,7 @@ class Draft:
     def _put_deployment(self, wanted: Workload) -> list[Action]:
         pods = wanted.pods(self.cluster).values()
         live = Workload(self.cluster.get(wanted.ref, wanted.tree))
-        shared = all(each.requires_lease for each in (wanted, live, *map(controller_in, pods)))
+        shared = all(workload.requires_lease for workload in (wanted, live, *map(controller_in, pods)))
         strategy = at(wanted.tree, "spec", "strategy")
         actions = self._template(wanted, "strategy", strategy if shared else RECREATE)
         if actions and not shared:

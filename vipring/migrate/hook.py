@@ -81,7 +81,7 @@ class Chart(msgspec.Struct):
     @property
     def pods(self) -> dict[str, Tree]:
         """The Pod specs with the scheduling constraints of each enabled component, by component name."""
-        return {part: each.pod for part, each in self.workloads.items()}
+        return {part: workload.pod for part, workload in self.workloads.items()}
 
     @property
     def secret(self) -> Ref | None:
@@ -129,7 +129,7 @@ def prepare(
     not block an upgrade from vipring's own chart, because the upgrade may fix the error.
     """
     speaker, controller = (chart.live(cluster, kind) for kind in ("DaemonSet", "Deployment"))
-    foreign = [each for each in (speaker, controller) if each and not _of_this_chart(each)]
+    foreign = [workload for workload in (speaker, controller) if workload and not _of_this_chart(workload)]
     move = Move(rollouts=rollouts.of_chart(cluster, chart.workloads), ending=_ending(cluster, chart))
     if ignored := at(chart.daemon_set, "metadata", "annotations").get(_IGNORED):
         # List the ignored Helm values, because a misspelt key may be the cause of a refusal.
@@ -140,7 +140,7 @@ def prepare(
         move.refusals.append(f"`vipring migrate` has taken this release from Helm: {_keep_helm(chart)}")
     elif speaker and speaker in foreign and chart.daemon_set:
         _check_move(move, cluster, chart, speaker, skipped)
-    if any(not each.ours for each in foreign):
+    if any(not workload.ours for workload in foreign):
         move.refusals += architectures.refusals(cluster, chart.pods, skipped_architectures, of_chart=True)
     if controller and not controller.ours:
         move.refusals += checks.of_controllers(cluster, controller)
@@ -278,7 +278,7 @@ def _of_frr(cluster: Store, chart: Chart, metallb: MetalLB) -> Iterator[str]:
         yield f"frr-k8s holds the BGP sessions, and Helm cannot hand them over node by node: {_keep_helm(chart)}"
     elif peers := routers.both_families(cluster, metallb):
         yield (
-            f"{few(str(each.ref) for each in peers)} would lose the routes of the other IP family: "
+            f"{few(str(patch.ref) for patch in peers)} would lose the routes of the other IP family: "
             f"{_keep_helm(chart)}"
         )
     for ref, tree in release.frr_daemons(cluster, metallb.speaker).items():

@@ -87,8 +87,8 @@ def forward(
     if not speaker.ours or not all(speaker_in(pod).ours for pod in speaker.pods(cluster).values()):
         move.refusals += routers.conflicts(cluster, metallb)
     needed = [*rbac, *stored(metallb.rbac), *of_kind(shipped, CRD)]
-    for each in (speaker, controller, metallb.speaker, metallb.controller):
-        needed += pruning.needed_by(each)
+    for workload in (speaker, controller, metallb.speaker, metallb.controller):
+        needed += pruning.needed_by(workload)
     tools = pruning.managers(cluster[ref] for ref in needed if ref in cluster)
     # With --keep-helm the release stays in Git, so Argo CD and Flux need not be kept from pruning its objects.
     guarded = [] if keep_helm else tools
@@ -258,7 +258,7 @@ def _remove_left(draft: Draft, metallb: MetalLB) -> None:
 
 def _rbac(shipped: Store, metallb: MetalLB, controller: Workload) -> Store:
     """Return vipring's roles and bindings, adapted to MetalLB's namespace and accounts and to the Lease's name."""
-    accounts = {each.part: each.account for each in (metallb.speaker, metallb.controller)}
+    accounts = {workload.part: workload.account for workload in (metallb.speaker, metallb.controller)}
     trees = deepcopy(list(of_kind(shipped, *ROLES, *BINDINGS).values()))
     for tree in trees:
         for named in (tree["metadata"], at(tree, "roleRef")):

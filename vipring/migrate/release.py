@@ -113,7 +113,7 @@ def folded(rbac: Store, metallb: MetalLB) -> Store:
     found: Store = {}
     for ref, binding in of_kind(rbac, *BINDINGS).items():
         role = _role_of(binding)
-        successors = [_binding_for(own, ref.kind, each["name"]) for each in binding["subjects"]]
+        successors = [_binding_for(own, ref.kind, subject["name"]) for subject in binding["subjects"]]
         if not all(successors):
             found |= {role: rbac[role], ref: binding}
             continue
@@ -136,7 +136,7 @@ def _binding_for(own: Store, kind: str, account: str) -> Tree:
     bindings = [
         tree
         for tree in of_kind(own, kind).values()
-        if _role_of(tree) in own and any(each["name"] == account for each in tree["subjects"])
+        if _role_of(tree) in own and any(subject["name"] == account for subject in tree["subjects"])
     ]
     return min(bindings, key=lambda tree: len(tree["subjects"]), default={})
 
@@ -145,14 +145,14 @@ def applier(tree: Tree) -> str:
     """The field manager that writes an object by server-side apply; empty without one."""
     entries = tree["metadata"].get("managedFields", ())
     names = (
-        each["manager"] for each in entries if each["operation"] == "Apply" and "subresource" not in each
+        entry["manager"] for entry in entries if entry["operation"] == "Apply" and "subresource" not in entry
     )
     return str(next(names, ""))
 
 
 def written_by_move(tree: Tree) -> bool:
     """Return whether `vipring migrate`, or its kubectl script, is a field manager of the object."""
-    return any(each["manager"] in _WRITERS for each in tree["metadata"].get("managedFields", ()))
+    return any(entry["manager"] in _WRITERS for entry in tree["metadata"].get("managedFields", ()))
 
 
 def handed_over(tree: Tree, successor: str) -> list[Tree]:

@@ -70,7 +70,7 @@ class Rendered(NamedTuple):
         wanted, _ = workloads(self.objects, namespace)
         live, _ = workloads(cluster, namespace)
         if wanted.ref != live.ref or not covers(
-            *(at(one.tree, "spec", "selector") for one in (live, wanted))
+            *(at(workload.tree, "spec", "selector") for workload in (live, wanted))
         ):
             yield (
                 f"{self.name}: {wanted.ref} has another name or selector than the running {live.ref}; "

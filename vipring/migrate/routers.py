@@ -36,7 +36,9 @@ def both_families(cluster: Store, metallb: MetalLB) -> list[Patch]:
     ):
         return []
     families = {
-        ":" in each for pool in of_kind(cluster, POOL.name).values() for each in pool["spec"]["addresses"]
+        ":" in addresses
+        for pool in of_kind(cluster, POOL.name).values()
+        for addresses in pool["spec"]["addresses"]
     }
     peers = {ref: at(peer, "spec") for ref, peer in of_kind(cluster, PEER.name).items()}
     return [
@@ -117,7 +119,7 @@ def _beside_frr_k8s(cluster: Store, metallb: MetalLB) -> Iterator[str]:
     for ref, tree in metallb.users_frr(cluster).items():
         nodes = _selected(cluster, [at(tree, "spec", "nodeSelector")])
         for name, peer in peers.items():
-            shared = any(_same_session(peer, each) for each in _neighbors(tree))
+            shared = any(_same_session(peer, neighbor) for neighbor in _neighbors(tree))
             if shared and nodes & _selected(cluster, peer.get("nodeSelectors") or [{}]):
                 yield (
                     f"{ref} and BGPPeer {name} both peer with {shown(_router(peer))}, "
@@ -139,7 +141,9 @@ def sends_default_local_pref(cluster: Store) -> bool:
         for spec in _peers(cluster).values()
     )
     advertisements = of_kind(cluster, "BGPAdvertisement").values()
-    return internal and any(not at(each, "spec").get("localPref") for each in advertisements)
+    return internal and any(
+        not at(advertisement, "spec").get("localPref") for advertisement in advertisements
+    )
 
 
 def status_terms(cluster: Store, metallb: MetalLB) -> StatusTerms:
@@ -174,9 +178,9 @@ def _router(spec: Tree) -> str:
 
 def _neighbors(configuration: Tree) -> Iterator[Tree]:
     for router in at(configuration, "spec", "bgp").get("routers") or ():
-        yield from ({"vrf": router.get("vrf"), **each} for each in router.get("neighbors") or ())
+        yield from ({"vrf": router.get("vrf"), **neighbor} for neighbor in router.get("neighbors") or ())
     raw = at(configuration, "spec", "raw").get("rawConfig", "")
-    yield from ({"address": each} for each in _RAW_NEIGHBOR.findall(raw))
+    yield from ({"address": address} for address in _RAW_NEIGHBOR.findall(raw))
 
 
 def _same_session(peer: Tree, neighbor: Tree) -> bool:
@@ -191,7 +195,7 @@ def _same_session(peer: Tree, neighbor: Tree) -> bool:
 def _selected(cluster: Store, selectors: list[Tree]) -> set[str]:
     nodes = {ref.name: at(tree, "metadata", "labels") for ref, tree in of_kind(cluster, "Node").items()}
     try:
-        parsed = [selector(msgspec.convert(each, LabelSelector), "") for each in selectors]
+        parsed = [selector(msgspec.convert(tree, LabelSelector), "") for tree in selectors]
     except (ConfigError, msgspec.ValidationError):
         return set(nodes)
-    return {name for name, labels in nodes.items() if any(each.matches(labels) for each in parsed)}
+    return {name for name, labels in nodes.items() if any(selector.matches(labels) for selector in parsed)}

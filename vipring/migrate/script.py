@@ -127,8 +127,8 @@ class Script:
         )
         # Omit the wait for readiness if the migration tolerates that all of the node's BGP sessions are down, because
         # the speaker may then never become ready.
-        excused = self.baseline.skipped_peers or any(each.node == node for each in self.baseline.excused)
-        sessions = any(each.kind == SESSION for each in items)
+        excused = self.baseline.skipped_peers or any(item.node == node for item in self.baseline.excused)
+        sessions = any(item.kind == SESSION for item in items)
         return check if excused and not sessions else f"{check}\n{ready}"
 
     def _established(self, wanted: Established) -> str:
@@ -198,7 +198,7 @@ def _expected(items: Iterable[Item], baseline: Baseline) -> str:
             lines.append(f"enough {name} {baseline.partial[item]}")
         if item.kind != BGP or length == ("128" if ":" in name else "32"):
             names.setdefault(item.kind, []).append(name)
-    lines += [f"expect {kind} {' '.join(each)}" for kind, each in names.items()]
+    lines += [f"expect {kind} {' '.join(expected)}" for kind, expected in names.items()]
     return "\n".join(lines) + "\n"
 
 

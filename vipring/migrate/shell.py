@@ -254,7 +254,9 @@ class Cluster:
         self._survey = Survey(self._client, self._namespace, move.terms)
         self._baseline = move.baseline
         before = await self._survey.addresses()
-        node_order = [each.pods.node for each in move.actions if isinstance(each, Ready) and each.pods.node]
+        node_order = [
+            action.pods.node for action in move.actions if isinstance(action, Ready) and action.pods.node
+        ]
         nodes = list(dict.fromkeys(node_order))
         verified = 0
         for number, step in enumerate(move.steps, 1):
@@ -273,7 +275,7 @@ class Cluster:
             if (
                 waits
                 and waits[-1].pods.node
-                and not any(each.only_waits for each in move.steps[number : number + 1])
+                and not any(following.only_waits for following in move.steps[number : number + 1])
             ):
                 reached = nodes.index(waits[-1].pods.node) + 1
                 # Check the nodes migrated since the previous check. Also recheck the first node and the most recently
@@ -494,7 +496,7 @@ class Cluster:
         pods = await self._pods(wanted.pods, RunningPod)
         if not pods:
             return f"there is no new Pod: see `kubectl get events -n {self._namespace}`"
-        pod = next((each for each in pods if each.ready), pods[0])
+        pod = next((pod for pod in pods if pod.ready), pods[0])
         if not pod.ready and (why := checks.hopeless(pods)):
             raise MigrateError(why)
         status = await self._fetch_status(pod, wanted.port)
@@ -513,7 +515,9 @@ class Cluster:
                 )
         if status is None:
             return ""
-        missing = set(wanted.ring) - {each.name for each in status.ring.members if each.state == "alive"}
+        missing = set(wanted.ring) - {
+            member.name for member in status.ring.members if member.state == "alive"
+        }
         return f"the ring of the speaker on {status.node} lacks {few(sorted(missing))}" if missing else ""
 
     async def _fetch_status(self, pod: RunningPod, port: int) -> SpeakerStatus | None:

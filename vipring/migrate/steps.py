@@ -174,7 +174,7 @@ class Move:
     @property
     def creating(self) -> list[Rollout]:
         """The rollouts that create a Pod."""
-        return [each for each in self.rollouts if each.replicas]
+        return [rollout for rollout in self.rollouts if rollout.replicas]
 
     @property
     def actions(self) -> list[Action]:

@@ -161,8 +161,8 @@ class Workload:
     @property
     def secure_port(self) -> int:
         """The Pods' declared HTTPS metrics port, or 0 for none. Before MetalLB 0.16, a sidecar declares it."""
-        ports = (_by_name(each, "ports") for each in self.pod.get("containers", ()))
-        return next((int(each[_SECURE_PORT]["containerPort"]) for each in ports if _SECURE_PORT in each), 0)
+        ports = (_by_name(container, "ports") for container in self.pod.get("containers", ()))
+        return next((int(port[_SECURE_PORT]["containerPort"]) for port in ports if _SECURE_PORT in port), 0)
 
     @property
     def frr_port(self) -> int:
@@ -215,9 +215,9 @@ def node_of(pod: Tree) -> str:
     """Return the name of a Pod's node, or of the target node of a Pending DaemonSet Pod, or else ""."""
     wanted = at(pod, "spec", "affinity", "nodeAffinity", "requiredDuringSchedulingIgnoredDuringExecution")
     named = (
-        each["values"][0]
+        requirement["values"][0]
         for term in wanted.get("nodeSelectorTerms", ())
-        for each in term.get("matchFields", ())
+        for requirement in term.get("matchFields", ())
     )
     return str(pod["spec"].get("nodeName") or next(named, ""))
 
@@ -225,7 +225,8 @@ def node_of(pod: Tree) -> str:
 def is_ready(tree: Tree) -> bool:
     """Return whether a Pod or Node has the condition Ready and is not being deleted."""
     ready = any(
-        covers(each, {"type": "Ready", "status": "True"}) for each in at(tree, "status").get("conditions", ())
+        covers(condition, {"type": "Ready", "status": "True"})
+        for condition in at(tree, "status").get("conditions", ())
     )
     return ready and not tree["metadata"].get("deletionTimestamp")
 
@@ -372,9 +373,11 @@ def _pod(new: Workload, shipped: Workload, messages: list[str]) -> None:
     _drop(pod, "initContainers", _SIDECARS)
     _drop(new.container, "volumeMounts", _VOLUMES)
     mounted = {
-        name for each in pod["containers"] + pod["initContainers"] for name in _by_name(each, "volumeMounts")
+        name
+        for container in pod["containers"] + pod["initContainers"]
+        for name in _by_name(container, "volumeMounts")
     }
-    pod["volumes"] = [each for each in pod.get("volumes", ()) if each["name"] in mounted]
+    pod["volumes"] = [volume for volume in pod.get("volumes", ()) if volume["name"] in mounted]
     grace = "terminationGracePeriodSeconds"
     pod[grace] = max(pod.get(grace, 0), shipped.pod[grace])
     for key in ("priorityClassName", "topologySpreadConstraints"):
@@ -439,8 +442,8 @@ def _https(old: Workload, new: Workload, messages: list[str]) -> None:
 
 
 def _by_name(tree: Tree, key: str) -> dict[str, Tree]:
-    return {each["name"]: each for each in tree.get(key) or ()}
+    return {item["name"]: item for item in tree.get(key) or ()}
 
 
 def _drop(tree: Tree, key: str, names: re.Pattern[str]) -> None:
-    tree[key] = [each for each in tree.get(key) or () if not names.fullmatch(each["name"])]
+    tree[key] = [item for item in tree.get(key) or () if not names.fullmatch(item["name"])]

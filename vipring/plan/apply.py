@@ -51,13 +51,13 @@ def _released(present: Tree, manifest: Tree) -> Tree:
     """
     entries = part(present, "metadata").get("managedFields")
     managers = [
-        (fields, each.get("operation") == "Apply")
-        for each in (entries if isinstance(entries, list) else ())
-        if isinstance(each, dict)
-        and not each.get("subresource")
-        and isinstance(fields := each.get("fieldsV1"), dict)
+        (fields, entry.get("operation") == "Apply")
+        for entry in (entries if isinstance(entries, list) else ())
+        if isinstance(entry, dict)
+        and not entry.get("subresource")
+        and isinstance(fields := entry.get("fieldsV1"), dict)
     ]
-    managers.sort(key=lambda each: (_owned(manifest, each[0]), each[1]))
+    managers.sort(key=lambda manager: (_owned(manifest, manager[0]), manager[1]))
     if not managers:
         return present
     *others, (own, server_side) = managers
@@ -82,7 +82,7 @@ def _without(tree: Tree, own: Tree, others: Sequence[Tree]) -> Tree:
     for key, value in tree.items():
         if not isinstance(below := own.get(f"f:{key}"), dict):
             continue
-        shared = [found for each in others if isinstance(found := each.get(f"f:{key}"), dict)]
+        shared = [found for other in others if isinstance(found := other.get(f"f:{key}"), dict)]
         rest = _without(value, below, shared) if isinstance(value, dict) and below else None
         if not (rest or shared):
             del kept[key]

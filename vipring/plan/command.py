@@ -222,9 +222,9 @@ def plan(
         print_json(result)
     else:
         render.plan(console, result, all_routes=all_routes)
-        for each in found:
-            if where and not (each.id in _PLANNED and (result.errors or result.remarks)):
-                show_finding(console, each, where.advice)
+        for finding in found:
+            if where and not (finding.id in _PLANNED and (result.errors or result.remarks)):
+                show_finding(console, finding, where.advice)
     if result.errors:
         raise typer.Exit(1)
 
@@ -254,7 +254,7 @@ def convert(
     """
     where, namespace = _cluster(kubeconfig, context, namespace) if live else (None, namespace)
     objects = load(_documents(files, where))
-    names = {each.metadata.name for each in objects.config_maps.values()}
+    names = {config_map.metadata.name for config_map in objects.config_maps.values()}
     name = next(iter(names)) if len(names) == 1 and not live else installed(objects.pods.values()).config_name
     chosen = chosen_config(objects, name or CONFIG_NAME, namespace, required=True)
     if objects.errors or chosen.config_map is None:

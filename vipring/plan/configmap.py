@@ -72,7 +72,9 @@ def chosen_config(
     is used, provided that exactly one of those holds a load balancer configuration.
     `required` means that an IPAddressPool cannot take its place, so the error asks for none.
     """
-    found = {key: each for key, each in objects.config_maps.items() if each.metadata.name == name}
+    found = {
+        key: config_map for key, config_map in objects.config_maps.items() if config_map.metadata.name == name
+    }
     home = namespace or NAMESPACE
     usual = f"{home}/{name}"
     if usual in found:
@@ -85,7 +87,11 @@ def chosen_config(
             )
         return Chosen(found[usual], home, objects.places.get(usual), remarks=remarks)
     # Check the content, because unrelated programs may have a ConfigMap of the same name.
-    others = sorted(key for key, each in found.items() if _holds_pools(each)) if namespace is None else []
+    others = (
+        sorted(key for key, config_map in found.items() if _holds_pools(config_map))
+        if namespace is None
+        else []
+    )
     if len(others) == 1:
         return _elsewhere(objects, others[0])
     if others:
@@ -100,8 +106,8 @@ def chosen_config(
 
 
 def _pools_elsewhere(objects: Objects, home: str) -> str:
-    pools = (each.resource.metadata for each in objects.custom.resources.values() if each.kind is POOL)
-    keys = sorted(each.key for each in pools if each.namespace not in (home, ""))
+    pools = (entry.resource.metadata for entry in objects.custom.resources.values() if entry.kind is POOL)
+    keys = sorted(pool.key for pool in pools if pool.namespace not in (home, ""))
     return f". IPAddressPool {few(keys)} is in another namespace: move it to {shown(home)}" if keys else ""
 
 
@@ -135,9 +141,9 @@ def _misnamed(objects: Objects, name: str) -> str:
 
     MetalLB's Helm chart names the ConfigMap after the release.
     """
-    for key, each in sorted(objects.config_maps.items()):
-        if each.metadata.name != name and _holds_pools(each):
-            other = shown(each.metadata.name)
+    for key, config_map in sorted(objects.config_maps.items()):
+        if config_map.metadata.name != name and _holds_pools(config_map):
+            other = shown(config_map.metadata.name)
             return (
                 f". ConfigMap {shown(key)} holds a configuration under another name, "
                 "as MetalLB's Helm chart gives it: "
@@ -202,8 +208,8 @@ def other_controller(objects: Objects, config: Config, lb_class: str = "") -> st
     nodes = _node_addresses(objects)
     found = []
     for key, service in sorted(objects.services.items()):
-        addresses = [each for each in status_addresses(service) if each is not None]
-        foreign = all(str(each) in nodes and not config.allows(each) for each in addresses)
+        addresses = [address for address in status_addresses(service) if address is not None]
+        foreign = all(str(address) in nodes and not config.allows(address) for address in addresses)
         if addresses and foreign and is_ours(service, lb_class):
             found.append(key)
     if not found:

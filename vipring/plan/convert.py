@@ -105,7 +105,7 @@ class _Writer:
         )
         hops = peer.next_hops
         text = (
-            ", ".join(f"{each}/{hops.network.prefixlen}" for each in hops.addresses)
+            ", ".join(f"{address}/{hops.network.prefixlen}" for address in hops.addresses)
             if hops is not None
             else ""
         )
@@ -144,9 +144,9 @@ class _Writer:
         )
         flags = {key: "true" for key, on in ((ping.ANNOTATION, pool.ping), (SPREAD, pool.spread)) if on}
         self.add(kinds.POOL, spec, name, flags or None)
-        for each in pool.advertisements:
-            if isinstance(each, BgpAdvertisement):
-                self.add(kinds.BGP_ADVERTISEMENT, self._routed(name, each))
+        for advertisement in pool.advertisements:
+            if isinstance(advertisement, BgpAdvertisement):
+                self.add(kinds.BGP_ADVERTISEMENT, self._routed(name, advertisement))
             else:
                 self.add(kinds.L2_ADVERTISEMENT, specs.L2Spec((name,)))
 
@@ -157,7 +157,8 @@ class _Writer:
             aggregation_length_v6=advertisement.aggregation_length_v6,
             local_pref=advertisement.localpref,
             communities=tuple(
-                self._aliases.get(each) or community_text(each) for each in sorted(advertisement.communities)
+                self._aliases.get(community) or community_text(community)
+                for community in sorted(advertisement.communities)
             ),
         )
 
@@ -171,10 +172,11 @@ def _name(text: str) -> str:
 def _selectors(selectors: Iterable[Selector]) -> tuple[LabelSelector, ...]:
     return tuple(
         LabelSelector(
-            {str(key): value for key, value in each.match_labels},
+            {str(key): value for key, value in selector.match_labels},
             tuple(
-                Expression(one.key, one.operator, tuple(sorted(one.values))) for one in each.match_expressions
+                Expression(term.key, term.operator, tuple(sorted(term.values)))
+                for term in selector.match_expressions
             ),
         )
-        for each in dict.fromkeys(selectors)
+        for selector in dict.fromkeys(selectors)
     )

@@ -25,7 +25,7 @@ class Speakers:
         """Whether there are live speakers among these pods, and all have `--cordon-is-maintenance`."""
         live = set(self.live or ())
         programs = [program_of(pod) for pod in pods if pod.spec.node_name in live and _runs(pod)]
-        return bool(programs) and all(each is not None and each.heeds_cordon for each in programs)
+        return bool(programs) and all(program is not None and program.heeds_cordon for program in programs)
 
 
 def live_speakers(pods: Collection[RunningPod], nodes: Mapping[str, PlacedNode]) -> Speakers:

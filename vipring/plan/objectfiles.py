@@ -112,7 +112,7 @@ class Objects:
         """Yield all EndpointSlices. For a Service without any, convert its Endpoints object to one."""
         yield from self.slices.values()
         served = {piece.service_key for piece in self.slices.values()}
-        yield from (_as_slice(each) for key, each in self.endpoints.items() if key not in served)
+        yield from (_as_slice(endpoints) for key, endpoints in self.endpoints.items() if key not in served)
 
     def _apply(self, kind: str, tree: Tree) -> Tree:
         """Record and return the object that the cluster would store after `kubectl apply` of the document `tree`."""

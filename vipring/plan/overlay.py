@@ -61,15 +61,25 @@ def _changes(before: PlanResult, after: PlanResult) -> Iterator[Change]:
     if before.source != after.source and before.pools:
         yield Change("source", "configuration", [before.source], [after.source])
     yield from _differing(
-        "address", *({key: each.ips for key, each in one.allocations.items()} for one in (before, after))
+        "address",
+        *(
+            {key: allocation.ips for key, allocation in result.allocations.items()}
+            for result in (before, after)
+        ),
     )
     yield from _differing(
         "owner",
-        *({ip: [each.node] for ip, each in one.owners.items() if each.node} for one in (before, after)),
+        *(
+            {ip: [owner.node] for ip, owner in result.owners.items() if owner.node}
+            for result in (before, after)
+        ),
     )
     yield from _differing(
         "shares",
-        *({ip: share_texts(each) for ip, each in (one.shares or {}).items()} for one in (before, after)),
+        *(
+            {ip: share_texts(share) for ip, share in (result.shares or {}).items()}
+            for result in (before, after)
+        ),
     )
     for address, names in after.details.interfaces.items():
         if (known := before.details.interfaces.get(address, names)) != names:
@@ -80,8 +90,8 @@ def _changes(before: PlanResult, after: PlanResult) -> Iterator[Change]:
         return
     differing = {
         peer
-        for one, other in ((before, after), (after, before))
-        for node, peers in one.routes.items()
+        for result, other in ((before, after), (after, before))
+        for node, peers in result.routes.items()
         for peer, routes in peers.items()
         if routes != other.routes.get(node, {}).get(peer, ())
     }
@@ -101,7 +111,7 @@ def _resets(before: PlanResult, after: PlanResult) -> Iterator[Change]:
     for session, peer in after.details.sessions.items():
         if changed := causes(before.details.sessions.get(session, peer), peer):
             node, name = session
-            settings = ", ".join(_SETTINGS.get(each, each.replace("_", " ")) for each in changed)
+            settings = ", ".join(_SETTINGS.get(change, change.replace("_", " ")) for change in changed)
             nodes.setdefault((name, settings), []).append(node)
     for (name, settings), found in nodes.items():
         yield Change("session", name, found, found, f"is reset by a change of {settings}")

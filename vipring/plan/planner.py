@@ -287,7 +287,7 @@ def plan(
         peers=found.bgp.peers or msgspec.UNSET,
         unannounced=[shown(line, LINE) for line in found.unannounced] or msgspec.UNSET,
         bgp_refused=(core.refusal is not None and core.refusal.bgp_only) or msgspec.UNSET,
-        shares={str(address): each for address, each in planned_shares(decider, decider.spread_addresses())}
+        shares={str(address): share for address, share in planned_shares(decider, decider.spread_addresses())}
         or msgspec.UNSET,
     )
     result.details.stored = stored
@@ -304,8 +304,8 @@ def _waiting_for_controller(objects: Objects, allocations: Mapping[str, Allocati
     """Return a warning about existing Services that lack their planned address because no controller is running."""
     waiting = [
         key
-        for key, each in allocations.items()
-        if each.ips
+        for key, allocation in allocations.items()
+        if allocation.ips
         and (service := objects.services[key]).metadata.uid
         and not service.status.load_balancer.ingress
     ]
@@ -314,7 +314,7 @@ def _waiting_for_controller(objects: Objects, allocations: Mapping[str, Allocati
 
 def _has_config_key(objects: Objects) -> bool:
     """Whether some ConfigMap may be meant as the configuration, under whatever name."""
-    return any(DATA_KEY in (each.data or {}) for each in objects.config_maps.values())
+    return any(DATA_KEY in (config_map.data or {}) for config_map in objects.config_maps.values())
 
 
 def _configuration_messages(
@@ -394,8 +394,8 @@ def _reconcile(core: Reconciler, objects: Objects, both: Configured) -> list[Ste
     """Feed the objects to the controller's reconciler, run it until it is idle, and return all its steps."""
     for key in sorted(objects.services):
         core.set_service(slim_service(objects.services[key]))
-    for each in namespaces(objects):
-        core.set_namespace(each)
+    for namespace in namespaces(objects):
+        core.set_namespace(namespace)
     core.take_config(both.reading.found)
     core.set_synced()
     steps: list[Step] = []
@@ -519,7 +519,7 @@ def _owners(decider: Decider) -> dict[str, OwnerPlan]:
 def _pools(core: Reconciler) -> list[PoolPlan]:
     if core.config is None:
         return []
-    usage = {each.pool: each for each in core.allocator.usage()}
+    usage = {counts.pool: counts for counts in core.allocator.usage()}
     return [
         PoolPlan(
             pool.name,

@@ -122,7 +122,8 @@ def misnamed(kind: str, tree: Tree) -> str | None:
             "write an IPAddressPool and an advertisement"
         )
     if kind not in KINDS:
-        return f"kind {quoted(kind, only_ascii=True)} must be one of {', '.join(each.name for each in CONFIGURING)}"
+        names = ", ".join(known.name for known in CONFIGURING)
+        return f"kind {quoted(kind, only_ascii=True)} must be one of {names}"
     allowed = [f"{GROUP}/{version}" for version in KINDS[kind].versions]
     if tree.get("apiVersion") not in allowed:
         return f"apiVersion: must be {' or '.join(allowed)}"

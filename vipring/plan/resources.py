@@ -41,7 +41,7 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
     remarks: list[str] = []
     home = namespace or chosen.namespace
     with_pools = {
-        each.resource.metadata.namespace or home for each in found.resources.values() if each.kind is POOL
+        entry.resource.metadata.namespace or home for entry in found.resources.values() if entry.kind is POOL
     }
     if namespace is None and chosen.config_map is None and len(with_pools) == 1 and home not in with_pools:
         (home,) = with_pools
@@ -54,7 +54,7 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
     # Process resources without a namespace last, so that they override same-named resources from the cluster, as they
     # would with `kubectl apply -n`.
     for kind, resource, file in sorted(
-        found.resources.values(), key=lambda each: not each.resource.metadata.namespace
+        found.resources.values(), key=lambda entry: not entry.resource.metadata.namespace
     ):
         meta = resource.metadata
         named = f"{shown(file)}: {kind.name} {shown(meta.key)}"
@@ -81,7 +81,9 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
         sources.set_node(name, node)
     remarks += _near_misses(objects, chosen)
     reading = sources.reading()
-    errors = [f"{shown(files[each.kind, each.name].file)}: {each.line}" for each in sources.verdict().errors]
+    errors = [
+        f"{shown(files[error.kind, error.name].file)}: {error.line}" for error in sources.verdict().errors
+    ]
     if isinstance(reading.found, Refusal) and reading.found.stored:
         remarks.append(
             "this plan shows the last valid pools and L2Advertisements: "
@@ -111,29 +113,31 @@ def _near_misses(objects: Objects, chosen: Chosen) -> Iterator[str]:
 def namespaces(objects: Objects) -> list[Namespace]:
     """Return the loaded Namespaces, each with the label `kubernetes.io/metadata.name` that the API server adds."""
     return [
-        Namespace(ObjectMeta(name=name, labels={**each.metadata.labels, "kubernetes.io/metadata.name": name}))
-        for name, each in objects.custom.namespaces.items()
+        Namespace(
+            ObjectMeta(name=name, labels={**namespace.metadata.labels, "kubernetes.io/metadata.name": name})
+        )
+        for name, namespace in objects.custom.namespaces.items()
     ]
 
 
 def _index(objects: Iterable[ObjectMeta]) -> LabelIndex:
-    return LabelIndex((each.key, each.labels) for each in objects)
+    return LabelIndex((entry.key, entry.labels) for entry in objects)
 
 
 def _unmatched(objects: Objects, valid: Sequence[Filed]) -> Iterator[str]:
     """Yield a warning for each label selector in the resources that matches no object."""
-    nodes = "Node", _index(each.metadata for each in objects.nodes.values())
+    nodes = "Node", _index(node.metadata for node in objects.nodes.values())
     candidates = {
         "nodeSelectors": nodes,
         "preferredNodeSelectors": nodes,
-        "serviceSelectors": ("Service", _index(each.metadata for each in objects.services.values())),
-        "namespaceSelectors": ("Namespace", _index(each.metadata for each in namespaces(objects))),
+        "serviceSelectors": ("Service", _index(service.metadata for service in objects.services.values())),
+        "namespaceSelectors": ("Namespace", _index(namespace.metadata for namespace in namespaces(objects))),
         "ipAddressPoolSelectors": (
             POOL.name,
             LabelIndex(
-                (each.resource.metadata.key, each.resource.metadata.labels)
-                for each in valid
-                if each.kind is POOL
+                (entry.resource.metadata.key, entry.resource.metadata.labels)
+                for entry in valid
+                if entry.kind is POOL
             ),
         ),
     }

@@ -143,8 +143,8 @@ def explain(
     if lacks and url is None:
         of_controller = f"{cause.cause}; {cause.remedy}" if cause else _without_finding(key, snapshot)
 
-    relays = {name: each.relay for name, each in heard.items() if each.relay is not None}
-    spread = {name: each.spread for name, each in heard.items() if each.spread}
+    relays = {name: status.relay for name, status in heard.items() if status.relay is not None}
+    spread = {name: status.spread for name, status in heard.items() if status.spread}
 
     def show() -> None:
         for route, source in samples:
@@ -174,7 +174,7 @@ def explain(
     )
     try:
         # Omit findings that would only repeat the printed errors and their remedy.
-        new = [each for each in causes if as_json or not found.errors or each.id not in _IN_DETAIL]
+        new = [cause for cause in causes if as_json or not found.errors or cause.id not in _IN_DETAIL]
         report_with(new, document, show, where.advice, as_json=as_json)
     finally:
         if of_controller and not cause and not as_json:
@@ -183,14 +183,17 @@ def explain(
 
 def _first_cause(key: str, found: list[Finding]) -> Finding | None:
     """Return the finding that best explains why a Service has no address, preferring one that names the Service."""
-    causes = [each for each in found if Subject.ALLOCATION in CATALOG[each.id].subject]
-    general = (each for each in causes if each.severity != "note")
-    return next((each for each in causes if key in each.services), None) or next(general, None)
+    causes = [finding for finding in found if Subject.ALLOCATION in CATALOG[finding.id].subject]
+    general = (cause for cause in causes if cause.severity != "note")
+    return next((cause for cause in causes if key in cause.services), None) or next(general, None)
 
 
 def _without_finding(key: str, snapshot: Snapshot) -> str:
     if (leader := snapshot.leader()) is None:
-        why = next((each.silence for each in snapshot.controllers if each.silence), "none is at work")
+        why = next(
+            (controller.silence for controller in snapshot.controllers if controller.silence),
+            "none is at work",
+        )
         return f"the controller's reason is unknown: {why}"
     if key in leader.pending:
         return f"the controller cannot give it an address: {leader.pending[key]}"
@@ -204,9 +207,9 @@ def _service_at(where: Where, snapshot: Snapshot, address: str) -> str:
     """
     table = snapshot.table or as_table(fetch_status(where, view=TABLE, tell=tell))
     rows = [row.services for row in table.addresses if row.address == address]
-    unserved = [each.service for each in table.unserved if address in map(str, map(parse, each.addresses))]
+    unserved = [entry.service for entry in table.unserved if address in map(str, map(parse, entry.addresses))]
     keys = [*dict.fromkeys((*unserved, *(key for row in rows for key in row)))]
-    keys = keys or [each.service for each in snapshot.compared().uses if each.address == address]
+    keys = keys or [use.service for use in snapshot.compared().uses if use.address == address]
     if not keys:
         what = (
             f"{address} is a next hop, which belongs to no Service" if rows else f"no Service has {address}"
@@ -239,5 +242,5 @@ def _example(
     is meant to advertise the route. Otherwise a node that is actually advertising it is preferred.
     """
     node = asked if asked in route.nodes else next(iter((*known.announcing, *known.failing)), asked)
-    own = next((each for each in heard[node].routes if each.address == route.address), route)
+    own = next((sent for sent in heard[node].routes if sent.address == route.address), route)
     return msgspec.structs.replace(own, nodes=known.announcing), node

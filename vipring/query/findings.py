@@ -113,5 +113,5 @@ def _unserved(
     if others := [text for text in diagnosis.addresses if parse(text) not in known]:
         yield f"{key}: its status shows {few(others)}, which no speaker announces"
     users = (*(vip.services for vip in status.vips), *(route.services for route in status.routes))
-    if not diagnosis.ready_endpoints and any(key in each and len(each) > 1 for each in users):
+    if not diagnosis.ready_endpoints and any(key in user and len(user) > 1 for user in users):
         yield f"{key}: {why_nobody('noReadyEndpoint', diagnosis.endpoints)}"

@@ -95,16 +95,16 @@ def _lacks(
 ) -> Iterator[tuple[str, bool]]:
     """Yield (message, is an error) for BGP sessions and routes that are missing or unknown."""
     sessions = [peer for status in statuses for peer in status.peers]
-    refusing = [each for each in statuses if each.config.error]
+    refusing = [status for status in statuses if status.config.error]
     if refusing and (
-        not sessions or any(each.config.bgp_only or not each.config.loaded for each in statuses)
+        not sessions or any(status.config.bgp_only or not status.config.loaded for status in statuses)
     ):
         yield (
-            f"sessions may be missing: the configuration is refused on {few(each.node for each in refusing)}",
+            f"sessions may be missing: the configuration is refused on {few(status.node for status in refusing)}",
             True,
         )
     if foreign := dict.fromkeys(
-        node for each in (*statuses, *filter(None, [table])) for node in metallb_nodes(each)
+        node for status in (*statuses, *filter(None, [table])) for node in metallb_nodes(status)
     ):
         yield f"MetalLB's speaker runs on {few(foreign)}: its sessions are not shown", False
     if unanswered:
@@ -127,12 +127,15 @@ def _without_peer(where: Where, snapshot: Snapshot, table: SpeakerStatus) -> str
         diagnoses = (fetch_status(replace(where, node=table.node), service=key).service for key in keys)
         unserved = tuple(filter(None, diagnoses))
     unsent = {key for row in rows if not row.nodes for key in row.services}
-    for each in unserved:
-        if each.problem == "noPeers":
-            return f"nobody announces {each.service}: {why_unannounced(each)}. {of_diagnosis(snapshot, each)}"
-        if not each.problem and each.ready_endpoints and each.service in unsent:
-            cause = f"nobody announces one address of {each.service}: {why_nobody('noPeers', 0)}"
-            return advice_in(snapshot, Announcement.PEER_OF_OTHER_FAMILY, service=each.service).after(cause)
+    for service in unserved:
+        if service.problem == "noPeers":
+            cause = f"nobody announces {service.service}: {why_unannounced(service)}"
+            return f"{cause}. {of_diagnosis(snapshot, service)}"
+        if not service.problem and service.ready_endpoints and service.service in unsent:
+            cause = f"nobody announces one address of {service.service}: {why_nobody('noPeers', 0)}"
+            return advice_in(snapshot, Announcement.PEER_OF_OTHER_FAMILY, service=service.service).after(
+                cause
+            )
     return None
 
 

@@ -71,11 +71,12 @@ def _lost(console: Console, status: SpeakerStatus) -> None:
 
 def outsiders(console: Console, status: SpeakerStatus, now: datetime) -> None:
     """Print the running speakers that the queried speaker cannot communicate with."""
-    for one in status.ring.outsiders[:_OUTSIDERS]:
-        since = f", for {age(one.since, now)}" if one.since else ""
+    for outsider in status.ring.outsiders[:_OUTSIDERS]:
+        since = f", for {age(outsider.since, now)}" if outsider.since else ""
         say(
             console,
-            f"cannot talk to the speaker on {one.node or one.address} ({one.address}): {one.problem}{since}",
+            f"cannot talk to the speaker on {outsider.node or outsider.address} ({outsider.address}): "
+            f"{outsider.problem}{since}",
         )
     if (others := len(status.ring.outsiders) - _OUTSIDERS) > 0:
         say(console, f"cannot talk to {others} other speakers either")

@@ -42,7 +42,9 @@ def once(
         open_yet = wait_s is not None and not (known.verdict == "well" and known.settled)
         if open_yet and time.monotonic() < deadline:
             first = next(
-                each for each in known.findings if each.severity != "note" or CATALOG[each.id].passing
+                finding
+                for finding in known.findings
+                if finding.severity != "note" or CATALOG[finding.id].passing
             )
             line = shown(f"waiting: {first.id}: {first.object}: {first.cause}", 500)
             if line != printed:
@@ -69,7 +71,7 @@ def watch(where: Where, namespace: str | None, *, as_json: bool, everything: boo
     def take(located: Where, known: Overview) -> bool:
         nonlocal last
         timeless = replace(
-            known, taken="", speakers=tuple(replace(each, rtt_ms=None) for each in known.speakers)
+            known, taken="", speakers=tuple(replace(speaker, rtt_ms=None) for speaker in known.speakers)
         )
         if console.is_terminal and not as_json:
             with console:

@@ -123,15 +123,15 @@ def _by_services(whole: Timeline, name: str, meant: Sequence[str], where: Where 
     Raises SourceError if nothing matches.
     """
     services = where.run(_services) if where is not None else []
-    listed = {each.metadata.key for each in services}
+    listed = {service.metadata.key for service in services}
     address = as_address(name)
-    key = next((each for each in meant if each in listed), None)
+    key = next((service for service in meant if service in listed), None)
     for service in services:
-        addresses = {each.ip for each in service.status.load_balancer.ingress}
+        addresses = {ingress.ip for ingress in service.status.load_balancer.ingress}
         if service.metadata.key == key or address in addresses:
             return of_addresses(whole, {address} if address is not None else addresses)
-    keys = {each for one in whole.addresses for each in one.services} | listed
-    alike = sorted(each for each in keys if each.endswith(f"/{name.rpartition('/')[2]}"))
+    keys = {user for history in whole.addresses for user in history.services} | listed
+    alike = sorted(key for key in keys if key.endswith(f"/{name.rpartition('/')[2]}"))
     hint = (
         f"did you mean {alike[0]}?"
         if alike

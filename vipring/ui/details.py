@@ -70,7 +70,7 @@ def of_address(
     """
     heard = asked or {node: _with_only(status, row) for node, status in snapshot.heard().items()}
     sections = [*_layer2(row, heard), *_bgp(row, heard, snapshot), _relay(row, heard, len(snapshot.nodes))]
-    diagnosis = next((each.service for each in asked.values()), None)
+    diagnosis = next((status.service for status in asked.values()), None)
     facts = {"Service": ", ".join(row.services), "Pool": row.pool}
     if diagnosis is not None:
         facts["Endpoints"] = f"{diagnosis.ready_endpoints} of {diagnosis.endpoints} ready"
@@ -90,9 +90,10 @@ def of_address(
 
 def _with_only(status: SpeakerStatus, row: AddressRow) -> SpeakerStatus:
     """Return a copy of the status whose `spread` entries cover only the row's address."""
-    spread = (each for each in status.spread if row.address in each.addresses)
+    spread = (spreading for spreading in status.spread if row.address in spreading.addresses)
     return msgspec.structs.replace(
-        status, spread=tuple(msgspec.structs.replace(each, addresses=(row.address,)) for each in spread)
+        status,
+        spread=tuple(msgspec.structs.replace(spreading, addresses=(row.address,)) for spreading in spread),
     )
 
 
@@ -133,9 +134,9 @@ def _bgp(row: AddressRow, heard: Mapping[str, SpeakerStatus], snapshot: Snapshot
     first, route = next(iter(views.items()))
     known = routing(route, heard)
     sent = tuple(
-        (node, each.peer, each.prefix, each.next_hop or f"not sent: {each.why}")
+        (node, advert.peer, advert.prefix, advert.next_hop or f"not sent: {advert.why}")
         for node in route.nodes
-        for each in (views[node].routes if node in views else ())
+        for advert in (views[node].routes if node in views else ())
     )
     backups = (f"only as a backup from {', '.join(route.backups)}: cordoned",) if route.backups else ()
     sample = []
@@ -148,15 +149,18 @@ def _bgp(row: AddressRow, heard: Mapping[str, SpeakerStatus], snapshot: Snapshot
     yield Section("BGP routes", (*sample, *backups), ("Node", "Peer", "Prefix", "Next hop"), sent)
     others = without_route(route, known, metallb_nodes(heard[first]))
     yield Section(
-        "No route from", (), ("Node", "Why"), tuple((node, why(each)) for node, each in others.items())
+        "No route from",
+        (),
+        ("Node", "Why"),
+        tuple((node, why(exclusion)) for node, exclusion in others.items()),
     )
 
 
 def _relay(row: AddressRow, heard: Mapping[str, SpeakerStatus], nodes: int) -> Section:
-    relays = {node: each.relay for node, each in heard.items() if each.relay is not None}
+    relays = {node: status.relay for node, status in heard.items() if status.relay is not None}
     # Prefer the relay status of the address's owner, because clients' packets arrive there.
     viewer = next((node for node in (row.owner, *row.nodes, *relays) if node and node in relays), "")
-    spread = spread_lines({node: each.spread for node, each in heard.items()})
+    spread = spread_lines({node: status.spread for node, status in heard.items()})
     return Section("Relay", (*spread, *relay_lines(relays, viewer, unknown_groups(heard.get(viewer), nodes))))
 
 
@@ -175,19 +179,19 @@ def of_node(row: SpeakerRow, snapshot: Snapshot, overview: Overview) -> Details:
         "Resets": resets_line(relay) if relay is not None else "",
     }
     owned = (
-        (each.address, ", ".join(each.services), each.state)
-        for each in overview.addresses
-        if each.owner == row.node
+        (address.address, ", ".join(address.services), address.state)
+        for address in overview.addresses
+        if address.owner == row.node
     )
     neighbours = (
-        (each.node, each.address, each.interface or "behind a router", each.state)
-        for each in (relay.neighbours if relay is not None else ())
+        (neighbour.node, neighbour.address, neighbour.interface or "behind a router", neighbour.state)
+        for neighbour in (relay.neighbours if relay is not None else ())
     )
     sessions = (
-        (peer.peer, ": ".join(filter(None, (each.state, each.error))), each.bfd, str(each.routes))
+        (peer.peer, ": ".join(filter(None, (session.state, session.error))), session.bfd, str(session.routes))
         for peer in overview.peers
-        for each in peer.sessions
-        if each.node == row.node
+        for session in peer.sessions
+        if session.node == row.node
     )
     sections = (
         Section("Layer 2 addresses", (), ("Address", "Service", "State"), tuple(owned)),
@@ -198,10 +202,10 @@ def of_node(row: SpeakerRow, snapshot: Snapshot, overview: Overview) -> Details:
         state=row.state,
         reason=row.reason,
         facts={name: value for name, value in facts.items() if value},
-        findings=tuple(each for each in overview.findings if row.node in each.nodes),
+        findings=tuple(finding for finding in overview.findings if row.node in finding.nodes),
         sections=_filled(sections),
     )
 
 
 def _filled(sections: Iterable[Section]) -> tuple[Section, ...]:
-    return tuple(each for each in sections if each.lines or each.rows)
+    return tuple(section for section in sections if section.lines or section.rows)

@@ -52,7 +52,8 @@ class History(msgspec.Struct, frozen=True, kw_only=True):
 def aimed(overview: Overview, advice: Callable[[str], str]) -> Overview:
     """Return the overview with the user's cluster flags, such as --context, added to the commands in its findings."""
     findings = (
-        replace(each, cause=advice(each.cause), remedy=advice(each.remedy)) for each in overview.findings
+        replace(finding, cause=advice(finding.cause), remedy=advice(finding.remedy))
+        for finding in overview.findings
     )
     return replace(overview, findings=tuple(findings))
 
@@ -64,21 +65,25 @@ def existing(snapshot: Snapshot) -> set[str] | None:
     """
     if not snapshot.services_listed or "services" in snapshot.unread or snapshot.table is None:
         return None
-    keys = {each.key for each in snapshot.services} | {each.service for each in snapshot.table.unserved}
-    return keys.union(*(each.services for each in snapshot.table.addresses))
+    keys = {service.key for service in snapshot.services} | {
+        unserved.service for unserved in snapshot.table.unserved
+    }
+    return keys.union(*(row.services for row in snapshot.table.addresses))
 
 
 def history(timeline: Timeline, services: Collection[str] | None = None) -> History:
     """Convert a timeline to the web page's format. `services` are the Services that still exist, if known."""
-    named = {key for each in timeline.addresses for key in each.services}
+    named = {key for history in timeline.addresses for key in history.services}
     return History(
         until=timeline.until,
         addresses=timeline.addresses,
         speakers=timeline.speakers,
         lines=tuple(sorted(map(_row, incidents(timeline)), key=lambda row: row.at)),
         deleted=tuple(sorted(named.difference(services))) if services is not None else (),
-        unannounced={each.address: each.reason for each in timeline.unannounced if each.ended_at is None},
-        reasons={each.reason: reason_in_words(each.reason) for each in timeline.unannounced},
+        unannounced={
+            outage.address: outage.reason for outage in timeline.unannounced if outage.ended_at is None
+        },
+        reasons={outage.reason: reason_in_words(outage.reason) for outage in timeline.unannounced},
     )
 
 
@@ -97,5 +102,5 @@ def _row(incident: Incident) -> TimelineRow:
         detail=incident.detail,
         waits=incident.waits,
         names=frozenset(names),
-        moved=(*left, *(each.address for each in incident.unannounced)),
+        moved=(*left, *(outage.address for outage in incident.unannounced)),
     )

@@ -77,7 +77,7 @@ def application(board: Board) -> ASGIApp:
         asked = request.query_params
         if path == NEWS:
             return _json(await board.wait_for_news(asked))
-        subject = next((each for each in (ADDRESS, NODE) if each in asked), None)
+        subject = next((kind for kind in (ADDRESS, NODE) if kind in asked), None)
         if subject is None:
             return PlainTextResponse(f"a parameter is missing; allowed: {ADDRESS}, {NODE}\n", 400)
         return _json(await board.inspector.details(subject, asked[subject]) if board.inspector else Details())
