@@ -78,7 +78,8 @@ def read(path: Path, model: type[T]) -> T:
         raise BundleError(f"{path}: it is not a support bundle; {_ALLOWED}") from None
     except OSError as error:
         raise BundleError(f"{path}: {error.strerror}") from None
-    fields = [*msgspec.structs.fields(Header), *msgspec.structs.fields(model)]
+    # `model` is a Struct class, but its type variable does not tell mypy so.
+    fields = [*msgspec.structs.fields(Header), *msgspec.structs.fields(model)]  # type: ignore[arg-type]
     wanted = {field.name for field in fields}
     undecoded = msgspec.defstruct("Parts", [(name, msgspec.Raw, msgspec.Raw()) for name in wanted])
     try:

@@ -369,7 +369,7 @@ async def test_a_second_close_does_not_reach_the_tls_transport():
     ("owner", "name", "events"),
     [
         (https.RateLimit, "admit", ["secureMetricsUnavailable", "secureMetricsListening"]),
-        (https.Certificates, "context", ["secureMetricsUnavailable"]),
+        (https.Certificates, "refresh_context", ["secureMetricsUnavailable"]),
         (reviews, "review", ["metricsReviewFailed"]),
     ],
     ids=["accept", "handshake", "review"],

@@ -56,7 +56,7 @@ def test_resources_alone(run):
     ("more", "words"),
     [
         (pool(name="b", namespace="default"), "a.yaml: IPAddressPool default/b: it is ignored"),
-        (pool(namespace=None), "names no namespace: metallb-system is assumed"),
+        (pool(namespace=None), "names no namespace, so metallb-system is assumed"),
         (
             l2("nodeSelectors: [{}, {matchLabels: {rack: z}}]"),
             "L2Advertisement a: spec.nodeSelectors[1]: selects no Node",
