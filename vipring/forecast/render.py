@@ -28,7 +28,7 @@ _HAS: Final = {
     "singleNode": "one Pod, or all Pods on one node",
     "notReplaced": "a Pod that no other node replaces",
     "apiServer": "a Pod on a node that the control plane needs",
-    "publishesUnready": "publishNotReadyAddresses",
+    "publishesUnready": "a dead Pod that publishNotReadyAddresses keeps in use",
     "onlyAnnouncer": "an address that only one node can announce",
     "holdTime": "a route that lasts for BGP's hold time",
     "spared": "Pods that the reporter spares",

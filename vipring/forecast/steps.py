@@ -79,6 +79,9 @@ class Steps:
             for pod in backend.endpoints
         }
         """The workloads that may keep client sessions: the sticky ones, and those with a LoadBalancer of their own."""
+        self._of_dns = {
+            pod.owner for key in topology.dns for pod in topology.backends.get(key, Backend()).endpoints
+        }
         self._users = Counter(address for service in snapshot.services for address in service.addresses)
         self._following = _following(snapshot.services, topology)
 
@@ -193,10 +196,12 @@ class Steps:
             text = f"Run the ingress controller {owner.namespace}/{owner.name} on {count} nodes{page}."
             if owner.may_use_acme:
                 text += " Skip this step if it gets certificates by ACME, because replicas do not share them."
+        elif name in self._of_dns:
+            text = f"Run a second replica of the {name}, which serves the cluster's DNS."
         else:
             text = (
                 f"Run a second replica of the {name}, if any Pod can answer any request. "
-                "Otherwise users are logged out, or see different data."
+                "If a Pod keeps sessions or data to itself, users would be logged out, or see different data."
             )
         values = _CHARTS.get(owner.chart) if owner.ingress in _PAGES else None
         if owner.ingress == ENVOY:
@@ -262,7 +267,8 @@ class Steps:
     def reporter(self) -> Step:
         """The step that turns the reporter on. The user must set $CHART, as Helm does not record a chart's source."""
         price = (
-            "It may write to all Pods, and a long pause of a node then resets connections (docs/website.md)."
+            "The reporter may write to all Pods, "
+            "and a long pause of a node then resets connections (docs/website.md)."
         )
         prefix = "In a parent chart, the value needs the subchart's name as its prefix."
         if (self._topology.kubernetes_minor or REPORTER_SINCE) < REPORTER_SINCE:
@@ -301,7 +307,7 @@ class Steps:
         """Suggest BFD or a short hold time for a router. Unlike BFD, the hold time needs no change on most routers."""
         text = (
             f"Use BFD with the router {address}, or else a hold time of 9s. The edit can drop routes briefly. "
-            "First check that the router allows it, "
+            "First check that the router allows that hold time, "
             "and give BIRD `error wait time 1, 5` (docs/bgp.md#a-short-hold-time). "
             "GoBGP with graceful restart needs 20 s more."
         )

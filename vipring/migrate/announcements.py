@@ -302,7 +302,7 @@ def unplanned(
             and around.isdisjoint(skipped_addresses)
         ):
             how = "by BGP" if announcement.protocol == BGP else "on layer 2"
-            why = allocation.problem or "no node may announce it"
+            why = allocation.problem or "no node is a candidate"
             yield (
                 f"Service {shown(announcement.service)}: "
                 f"{addresses[0]} is announced {how} today, and vipring would not announce it ({why}): "

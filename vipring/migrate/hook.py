@@ -263,8 +263,9 @@ def _of_roll(old: Workload, new: Workload, nodes: Collection[Tree]) -> Iterator[
     stuck = values.stuck(old, nodes)
     if strategy.get("type") != "OnDelete" and 0 < math.ceil(int(limit.rstrip("%")) * share) <= stuck:
         yield (
-            f"{stuck} of the nodes are down or have no speaker Pod, so Kubernetes would replace no speaker: "
-            f"repair them, or set {values.MAX_UNAVAILABLE}={stuck + 1}"
+            f"{stuck} of the nodes {'is down or has' if stuck == 1 else 'are down or have'} no speaker Pod, "
+            "so Kubernetes would replace no speaker: "
+            f"repair the nodes, or set {values.MAX_UNAVAILABLE}={stuck + 1}"
         )
 
 
