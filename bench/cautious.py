@@ -1,8 +1,8 @@
 """What the steps of docs/guide/start-cautiously.md cost a Service's clients, under three real kubelets.
 
 `python -m bench.cautious` runs the page's commands as they are written, with the checkout's chart. It installs the
-first stage, cuts a node's power, turns each part on, and turns each off again. It needs root, and takes about ten
-minutes. It exits with 1 if the page's promises were broken.
+first stage, cuts a node's power and pauses it, turns each part on, and turns each off again. It needs root, and takes
+about six minutes. It exits with 1 if the page's promises were broken.
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from bench.facts import ROOT
 from bench.series import SINGLE_RUN_S
 from chaos import install
 from chaos.errors import ChaosError
+from chaos.helm import RELEASE
 from chaos.lab.errors import LabError
 from chaos.lab.kubernetes.programs import tool
 from chaos.lab.tools import run_tool, tool_environment
@@ -41,8 +42,9 @@ KUBERNETES_NOTICES_S: Final = 65.0
 """Kubernetes takes a dead node's Pods out of their Services after 40 to 50 s, and later on a busy machine."""
 UNDER_WAY: Final = 2
 """Without the relay, a move also resets a request whose connection has just opened. One step may reset so many."""
-_BLOCK: Final = re.compile(r"<!-- tested: (\S+) -->\n```\n(.*?)```", re.DOTALL)
+_BLOCK: Final = re.compile(r"<!-- tested: (\S+) -->\n```sh\n(.*?)```", re.DOTALL)
 _CAPABILITIES: Final = {12: "NET_ADMIN", 13: "NET_RAW"}
+_PROGRAMS: Final = "programs"
 _PAUSE_S: Final = 3.0
 
 
@@ -71,26 +73,32 @@ def commands() -> Mapping[str, str]:
     return dict(_BLOCK.findall(PAGE.read_text(encoding="utf-8")))
 
 
-async def _paste(site: Site, *, block: str) -> None:
-    """Run a block in a shell, which has only the variables that the guide sets."""
-    programs = site.lab.run_dir / "programs"
-    if not programs.exists():
-        programs.mkdir()
-        for name, which in (("helm", site.variant.helm or "helm4"), ("kubectl", "kubectl")):
-            (programs / name).symlink_to(await anyio.to_thread.run_sync(tool, which))
+async def _shell(site: Site, script: str) -> None:
+    """Run commands in the checkout, with the variables that the guide sets for a chart from there."""
+    home = site.lab.run_dir
     environment = (
-        f"PATH={programs}:{tool_environment()['PATH']}",
-        f"HOME={site.lab.run_dir}",
+        f"PATH={home / _PROGRAMS}:{tool_environment()['PATH']}",
+        f"HOME={home}",
         f"KUBECONFIG={site.lab.kubeconfig}",
-        "RELEASE=vipring",
-        "CHART=manifests/chart",
+        f"RELEASE={RELEASE}",
+        f"CHART={home}/vipring-{__version__}.tgz",
         f"VERSION={__version__}",
     )
-    await run_tool(["env", "-i", f"--chdir={ROOT}", *environment, "sh", "-ec", commands()[block]])
+    await run_tool(["env", "-i", f"--chdir={ROOT}", *environment, "sh", "-ec", script])
+
+
+async def _install(site: Site) -> None:
+    programs = site.lab.run_dir / _PROGRAMS
+    programs.mkdir()
+    for name, version in (("helm", site.variant.helm or "helm4"), ("kubectl", "kubectl")):
+        program = await anyio.to_thread.run_sync(tool, version)
+        (programs / name).symlink_to(program)
+    await _shell(site, 'helm package manifests/chart --destination "$HOME"')
+    await _shell(site, commands()["install"])
 
 
 async def _change(site: Site, *, block: str) -> None:
-    await _paste(site, block=block)
+    await _shell(site, commands()[block])
     await site.settled()
 
 
@@ -187,7 +195,7 @@ def broken_promises(case: Case, result: Result) -> Iterator[str]:
 
 
 async def _play_steps(variant: Variant) -> list[str]:
-    async with running_site(variant, install_chart=partial(_paste, block="install")) as site:
+    async with running_site(variant, install_chart=_install) as site:
         print(f"{variant}: the owner is {site.owner}, the logs are in {site.lab.run_dir}", flush=True)
         broken = [f"install: {wrong}" for wrong in await _wrong_parts(site, FIRST_STAGE)]
         for step in STEPS:
