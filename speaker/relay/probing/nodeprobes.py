@@ -19,7 +19,7 @@ from speaker.options import DEFAULT_GRACE_S
 from speaker.relay.probing import majority
 from speaker.relay.probing.loss import LOSSY_MISSES
 from speaker.relay.probing.membership import Membership
-from speaker.relay.probing.nodestate import NodeRecords, NodeState
+from speaker.relay.probing.nodestate import GracePhase, NodeRecords, NodeState
 from speaker.relay.probing.selection import Needs
 from speaker.relay.probing.targets import LATE_S, RETRY_S, SILENT_S, Target
 from speaker.relay.probing.targettable import TargetTable
@@ -450,7 +450,8 @@ class NodeProbes:
                 self._set_state(target, State.ALIVE)
         elif target.state is State.PROVEN and target.paths.count_misses(lossy=target.lossy):
             self.records.forget_results()
-        if self.records.probe_is_due(target, now):
+        last_pings_begin = self.records.advance_grace(target, now)
+        if last_pings_begin:
             self.ping_all(now)
 
     def _judge_silence(self, target: Target, now: float) -> None:
@@ -491,7 +492,8 @@ class NodeProbes:
         if silent and grace is None:
             target.due = now + self._backoff(target, SILENT_S)
         elif silent and grace is not None:
-            last_pings = math.inf if grace.overdue else max(grace.until, now + RETRY_S)
+            overdue = grace.phase is GracePhase.OVERDUE
+            last_pings = math.inf if overdue else max(grace.until, now + RETRY_S)
             target.due = min(now + (WATCH_S if target.lossy else SILENT_S), last_pings)
         else:
             target.due = now + (RETRY_S if target.misses < QUICK_MISSES else WATCH_S)

@@ -1,7 +1,8 @@
-"""Tracks each other node's state and its grace period, in which it may return before its connections are reset. Sans-IO.
+"""Tracks each other node's state, and the grace period in which it may return before its connections are reset.
 
-Probe results, the ring and Kubernetes are the inputs. `NodeRecords._next_state` has every transition, and
-`NodeRecords._is_over` decides when a grace period ends. All other parts of the relay act on `NodeRecords.results`.
+Sans-IO. Probe results, the ring and Kubernetes are the inputs. `NodeRecords._next_state` has every transition of a
+node, and `NodeRecords._next_phase` decides when a grace period ends. All other parts of the relay act on
+`NodeRecords.results`.
 docs/internals/relay.md#node-states has the diagram, and what the relay does in each state.
 """
 
@@ -79,6 +80,19 @@ _BOOTING: Final = frozenset({NodeState.RETURNING, NodeState.REJOINED})
 _KERNEL_ONLY: Final = frozenset({NodeState.UNRESPONSIVE, NodeState.FROZEN})
 
 
+class GracePhase(Enum):
+    """How far a grace period has come."""
+
+    WAITING = auto()
+    """The node still has time to return. A reply from a silent address leads back here from the next two phases."""
+    LAST_PINGS = auto()
+    """The time is up. Rapid pings must confirm that the node is still unreachable, and that a majority is not."""
+    OVERDUE = auto()
+    """The last pings have failed while this speaker reached too few nodes to rule out that it is itself isolated."""
+    ENDED = auto()
+    """The period is over, and its record no longer holds it."""
+
+
 @dataclass(slots=True)
 class Grace:
     """A running grace period, during which a node's open connections are not reset."""
@@ -93,11 +107,26 @@ class Grace:
 
     If so, packets of unknown connections are dropped, not reset.
     """
-    overdue: bool = False
-    """Whether the period ran out while this speaker reached too few nodes to rule out that it is itself isolated."""
+    phase: GracePhase = GracePhase.WAITING
     last_pings_at: float = -math.inf
     last_misses: dict[bytes, int] = field(default_factory=dict)
     """For each of the node's packed IP addresses, how many of the period's last pings it has missed."""
+
+    def wait_again(self, until: float) -> None:
+        """Cancel the last pings, and wait for the node at least until `until`."""
+        self.phase = GracePhase.WAITING
+        self.until = max(self.until, until)
+        self.last_misses = {}
+
+    def begin_last_pings(self, now: float) -> None:
+        """Begin the last pings, or start them over."""
+        self.phase = GracePhase.LAST_PINGS
+        self.last_pings_at = now
+        self.last_misses = {}
+
+    def count_last_ping(self, address: bytes) -> None:
+        """Count a last ping that is about to be sent. Each one but the first shows that the one before was missed."""
+        self.last_misses[address] = self.last_misses.get(address, -1) + 1
 
 
 @dataclass(slots=True)
@@ -156,7 +185,8 @@ class NodeRecords:
         self._records: dict[str, NodeRecord] = {}
         self.majority = True
         """Whether this node reached a majority of nodes at the last call of `count_majority`."""
-        self._minority_at = self._majority_at = -math.inf
+        self._minority_at = -math.inf
+        self._majority_at = -math.inf
         self._clients_since = math.inf
         """When a client's packet first arrived after this node had lost the majority. Infinite if none has."""
         self._results: ProbeResults | None = None
@@ -168,7 +198,7 @@ class NodeRecords:
         # A node that never answered, or whose speaker has shut down, is not expected back with open connections.
         name = target.place.node
         members = self._members
-        record = self._record(name)
+        record = self._ensure_record(name)
         had_connections = target.answered or _is_awaited(record)
         may_return = members.has_speaker(name) and name not in members.left
         self._begin_grace(record, now, awaited=had_connections and may_return)
@@ -178,46 +208,47 @@ class NodeRecords:
         """Begin a node's grace period, because its address `target` has stopped passing relay probes."""
         # If the node's speaker is gone, the failure is expected: the relay's rules do not outlast it for long.
         if not self._members.missing_from_ring(target.place.node):
-            self._begin_grace(self._record(target.place.node), now, awaited=True)
+            record = self._ensure_record(target.place.node)
+            self._begin_grace(record, now, awaited=True)
 
     def answered(self, target: Target, now: float, *, again: bool, relays: bool) -> None:
         """Record a reply from `target`. `again`: it was unreachable until now. `relays`: it answered a relay probe."""
         name = target.place.node
         if name not in self._records and name in self._members.present:
             return
-        record = self._record(name)
-        if (grace := record.grace) is not None:
+        record = self._ensure_record(name)
+        grace = record.grace
+        if grace is not None:
             if again:
                 # Give the node time to pass its relay probes.
-                grace.until = max(grace.until, now + RETURN_S)
-                grace.overdue = False
-                self._results = None
-                grace.last_misses.clear()
-            verified = all(each.state is State.PROVEN for each in self._table.by_node[name])
+                grace.wait_again(now + RETURN_S)
+                self.forget_results()
+            verified = all(other.state is State.PROVEN for other in self._table.by_node[name])
             if relays and verified and record.state is not NodeState.UNRESPONSIVE:
                 grace.until = min(grace.until, now + RETURN_S)
         self._update(name, now, speaker_runs=relays)
 
-    def probe_is_due(self, target: Target, now: float) -> bool:
-        """End the grace period of `target`'s node if it is over. Call it before each probe, after counting any miss.
+    def advance_grace(self, target: Target, now: float) -> bool:
+        """Move on, extend or end the grace period of `target`'s node. Call it before each probe, after counting a miss.
 
         Returns True if the period's last pings begin now. The caller must then ping all nodes, to confirm the majority.
         """
-        record = self._records.get(target.place.node)
-        if record is None or (grace := record.grace) is None or now < grace.until:
+        name = target.place.node
+        grace = self._records.get(name, _NOTHING_KNOWN).grace
+        if grace is None or now < grace.until:
             return False
-        begins = False
-        if target.state is State.SILENT and not grace.overdue:
-            if begins := now > grace.last_pings_at + LAST_PINGS_S:
-                grace.last_pings_at = now
-                grace.last_misses = {}
-            address = target.place.address.packed
-            grace.last_misses[address] = grace.last_misses.get(address, -1) + 1
-        if self._is_over(target.place.node, grace, now):
-            record.grace = None
-            self._results = None
-            self._update(target.place.node, now)
-        return begins
+        pings_begin = False
+        if target.state is State.SILENT and grace.phase is not GracePhase.OVERDUE:
+            pings_begin = grace.phase is GracePhase.WAITING or now > grace.last_pings_at + LAST_PINGS_S
+            if pings_begin:
+                grace.begin_last_pings(now)
+            grace.count_last_ping(target.place.address.packed)
+        if self._is_lossy_member(name):
+            # The node is still in the ring, and lost ARP or NDP packets can stop all probes for seconds.
+            grace.until = now + SILENT_S
+        elif (phase := self._next_phase(name, grace, now)) is not grace.phase:
+            self._enter_phase(name, grace, phase, now)
+        return pings_begin
 
     def responder_probed(self, name: str, answer: WireAnswer) -> None:
         """Record the result of an ARP or NDP probe of a node. A probe that could not be carried out is not a miss."""
@@ -229,12 +260,14 @@ class NodeRecords:
 
     def pods_failed(self, name: str, namespace: str, now: float) -> None:
         """Start a separate grace period for a namespace's Pods on the node `name`, which fell silent later than it."""
-        self._record(name).postponed[namespace] = now + self._period_s
+        record = self._ensure_record(name)
+        record.postponed[namespace] = now + self._period_s
 
     def end_postponement(self, name: str, namespace: str, silent_at: float = math.inf) -> bool:
         """End a namespace's separate grace period if it had run out by `silent_at`. Returns whether one was ended."""
         postponed = self._records[name].postponed if name in self._records else {}
-        if over := namespace in postponed and postponed[namespace] <= silent_at:
+        over = namespace in postponed and postponed[namespace] <= silent_at
+        if over:
             del postponed[namespace]
         return over
 
@@ -242,17 +275,20 @@ class NodeRecords:
 
     def member_changed(self, name: str, now: float, *, alive: bool) -> None:
         """Update a node's record after the ring has reported a new state for it. Update `members` first."""
-        self._results = None
+        self.forget_results()
         self._update(name, now, speaker_runs=alive)
 
     def nodes_changed(self, now: float) -> None:
         """Update all records after a change of the probed addresses, or of the nodes that have a speaker."""
-        self._results = None
+        self.forget_results()
         for name in list(self._records):
             self._update(name, now)
 
     def forget_results(self) -> None:
-        """Discard the cached `results`. Call it when data outside the records changes, such as a verified neighbour."""
+        """Discard the cached `results`. Nothing else does.
+
+        Call it also when data outside the records changes, such as a verified neighbour.
+        """
         self._results = None
 
     def count_majority(self, now: float) -> Sequence[Target]:
@@ -263,7 +299,7 @@ class NodeRecords:
         if self.has_majority() == self.majority:
             return ()
         self.majority = not self.majority
-        self._results = None
+        self.forget_results()
         self._clients_since = math.inf
         if not self.majority:
             self._minority_at = now
@@ -271,9 +307,10 @@ class NodeRecords:
         self._majority_at = now
         if now <= self._minority_at + SLOW_REPLY_S:
             return ()
-        silent = [each for each in self._table.by_address.values() if each.state is State.SILENT]
-        for name in {each.place.node for each in silent}:
-            self._begin_grace(record := self._record(name), now, awaited=_is_awaited(record))
+        silent = [target for target in self._table.by_address.values() if target.state is State.SILENT]
+        for name in {target.place.node for target in silent}:
+            record = self._ensure_record(name)
+            self._begin_grace(record, now, awaited=_is_awaited(record))
             self._update(name, now)
         return silent
 
@@ -292,9 +329,8 @@ class NodeRecords:
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` is due."""
-        return min(
-            [each.boot_until for each in self._records.values() if each.state in _BOOTING], default=None
-        )
+        ends = [record.boot_until for record in self._records.values() if record.state in _BOOTING]
+        return min(ends, default=None)
 
     def of(self, name: str) -> NodeRecord:
         """Return a node's record, which the caller must not change."""
@@ -307,10 +343,11 @@ class NodeRecords:
     def results(self) -> ProbeResults:
         """Return what the records say about all nodes. The same object is returned while nothing has changed."""
         if self._results is None:
-            silent, returning = self._nodes_in(_UNREACHABLE), self._nodes_in(_BOOTING)
+            silent = self._nodes_in(_UNREACHABLE)
+            returning = self._nodes_in(_BOOTING)
             avoided = silent | returning
             targets = self._table.by_node
-            graces = [(name, each.grace) for name, each in self._records.items() if each.grace is not None]
+            graces = [(name, record.grace) for name, record in self._records.items() if record.grace]
             frozen = self._nodes_in({NodeState.FROZEN})
             proven, filtering = self._table.proven(excluded=frozen)
             self._results = ProbeResults(
@@ -319,9 +356,9 @@ class NodeRecords:
                 avoided=avoided,
                 silent=silent,
                 returning={name: targets[name][0].place.address.packed for name in returning},
-                in_grace=frozenset(name for name, grace in graces if not grace.overdue),
+                in_grace=frozenset(name for name, grace in graces if grace.phase is not GracePhase.OVERDUE),
                 awaited=frozenset(name for name, grace in graces if grace.awaited),
-                heard=frozenset(name for name in avoided if any(each.answered for each in targets[name])),
+                heard=frozenset(name for name in avoided if any(target.answered for target in targets[name])),
                 majority=self.majority,
                 without_speaker=frozenset(filter(self._members.without_speaker, avoided)),
                 frozen=frozen,
@@ -336,8 +373,8 @@ class NodeRecords:
         if (targets := self._table.by_node.get(name)) is None:
             self._records.pop(name, None)
             return
-        record = self._record(name)
-        silent = all(each.state is State.SILENT for each in targets)
+        record = self._ensure_record(name)
+        silent = all(target.state is State.SILENT for target in targets)
         doubted = name in self._members.suspected or self._members.missing_from_ring(name)
         agreed = record.ring_agrees
         record.ring_agrees = silent and doubted
@@ -379,7 +416,7 @@ class NodeRecords:
         before = record.state
         record.state = state
         record.entered_at = now
-        self._results = None
+        self.forget_results()
         record.boot_until = math.inf
         if state is NodeState.RETURNING:
             record.boot_until = now + (BOOT_S if self._members.without_speaker(name) else SLOW_BOOT_S)
@@ -407,38 +444,46 @@ class NodeRecords:
 
     def _begin_grace(self, record: NodeRecord, now: float, *, awaited: bool) -> None:
         record.grace = Grace(now + self._period_s - LAST_MISSES * RETRY_S, awaited)
-        self._results = None
+        self.forget_results()
 
-    def _is_over(self, name: str, grace: Grace, now: float) -> bool:
-        """Whether a grace period whose time is up may end.
+    def _is_lossy_member(self, name: str) -> bool:
+        """Whether a node is in the ring, and has an address that loses packets and does not pass its relay probes."""
+        targets = self._table.by_node[name]
+        lossy = any(target.lossy and target.state is not State.PROVEN for target in targets)
+        return lossy and name in self._members.present
 
-        Pings must show that `name` is cut off, and not this node.
+    def _next_phase(self, name: str, grace: Grace, now: float) -> GracePhase:
+        """Return the next phase of a grace period whose time is up.
+
+        For it to end, pings must show that `name` is cut off, and not this node.
         """
         targets = self._table.by_node[name]
-        lossy = any(each.lossy and each.state is not State.PROVEN for each in targets)
-        if lossy and name in self._members.present:
-            # Extend the period: the node is still in the ring, and lost ARP or NDP packets can stop all probes for
-            # seconds.
-            grace.until = now + SILENT_S
-            return False
-        if any(each.misses for each in targets if each.state is not State.SILENT):
-            return False
-        silent = [each.place.address.packed for each in targets if each.state is State.SILENT]
+        if any(target.misses for target in targets if target.state is not State.SILENT):
+            return grace.phase
+        silent = [target.place.address.packed for target in targets if target.state is State.SILENT]
         if not silent:
-            return True
-        if grace.overdue:
-            return now >= self._clients_since + self._period_s
+            return GracePhase.ENDED
+        if grace.phase is GracePhase.OVERDUE:
+            return GracePhase.ENDED if now >= self._clients_since + self._period_s else grace.phase
         if any(grace.last_misses.get(address, 0) < LAST_MISSES for address in silent):
-            return False
+            return grace.phase
         if self.majority:
-            return self.has_majority(grace.last_pings_at - RETRY_S)
-        if now > self._minority_at + SLOW_REPLY_S:
-            grace.overdue = True
-            self._results = None
-        return grace.overdue and not grace.awaited
+            return GracePhase.ENDED if self.has_majority(grace.last_pings_at - RETRY_S) else grace.phase
+        if now <= self._minority_at + SLOW_REPLY_S:
+            return grace.phase
+        return GracePhase.OVERDUE if grace.awaited else GracePhase.ENDED
 
-    def _record(self, name: str) -> NodeRecord:
-        return self._records.get(name) or self._records.setdefault(name, NodeRecord())
+    def _enter_phase(self, name: str, grace: Grace, phase: GracePhase, now: float) -> None:
+        grace.phase = phase
+        self.forget_results()
+        if phase is GracePhase.ENDED:
+            self._records[name].grace = None
+            self._update(name, now)
+
+    def _ensure_record(self, name: str) -> NodeRecord:
+        if name not in self._records:
+            self._records[name] = NodeRecord()
+        return self._records[name]
 
     def _nodes_in(self, states: Container[NodeState]) -> frozenset[str]:
         return frozenset(name for name, record in self._records.items() if record.state in states)

@@ -83,7 +83,9 @@ It must outlast the up to 30 s for which kube-proxy still sends new connections 
 ACTIVE_S: Final = 120.0
 """How long after a node is found dead its connections can still be reset.
 
-After this time, the list of connections that were open at its failure is freed.
+After this time, the list of connections that were open at its failure is freed. The value must stay well above the
+longest --connection-grace-period, which is 30 s (`GRACE_ALLOWED_S`), because connections to Pods are reset only after
+that period.
 """
 
 

@@ -95,7 +95,7 @@ class Records(NodeRecords):
     def pings(self, now, count=5, target=None):
         """The fifth ping is due when four have been missed."""
         for _ in range(count):
-            self.probe_is_due(target or self.n1, now)
+            self.advance_grace(target or self.n1, now)
         return self
 
     def majority_answers(self, now, answers):
@@ -180,19 +180,19 @@ def test_a_node_outside_the_ring_is_reachable_while_one_address_answers(records)
 
 def test_a_node_is_released_after_four_missed_pings_at_the_end_of_its_period(records):
     until = records.dies().grace.until
-    assert not records.probe_is_due(records.n1, until - 0.01)
-    assert [records.probe_is_due(records.n1, until) for _ in range(4)] == [True, False, False, False]
+    assert not records.advance_grace(records.n1, until - 0.01)
+    assert [records.advance_grace(records.n1, until) for _ in range(4)] == [True, False, False, False]
     assert (records.state, records.results().in_grace) == (NodeState.SILENT, {"n1"})
-    assert not records.probe_is_due(records.n1, until)
+    assert not records.advance_grace(records.n1, until)
     assert (records.state, records.results().in_grace) == (NodeState.RELEASED, set())
-    assert not records.probe_is_due(records.n1, 200)
-    assert not records.probe_is_due(records.n2, 200)
+    assert not records.advance_grace(records.n1, 200)
+    assert not records.advance_grace(records.n2, 200)
 
 
 def test_the_last_pings_start_over_after_a_stall(records):
     records.dies().pings(105, 3)
-    assert not records.probe_is_due(records.n1, 105.5)
-    assert records.probe_is_due(records.n1, 105.51)
+    assert not records.advance_grace(records.n1, 105.5)
+    assert records.advance_grace(records.n1, 105.51)
     assert records.pings(105.51, 3).state is NodeState.SILENT
     assert records.pings(105.51, 1).state is NodeState.RELEASED
 
@@ -220,7 +220,7 @@ def test_the_majority_must_answer_during_the_last_pings(records, votes_at, state
 def test_a_period_without_a_silent_address_needs_no_last_pings_and_no_majority(records):
     records.relay_probes_failed(records.n1, 100)
     records.majority_answers(100, False)
-    assert not records.probe_is_due(records.n1, 105)
+    assert not records.advance_grace(records.n1, 105)
     assert not records.remembers()
 
 
@@ -297,7 +297,7 @@ def test_an_isolated_node_goes_on_holding_packets_and_releases_nobody(records):
     assert records.dies().pings(105.4).results().in_grace == {"n1"}
     found = records.pings(105.41, 1).results()
     assert (found.in_grace, found.awaited) == (set(), {"n1"})
-    assert not records.probe_is_due(records.n1, 1000)
+    assert not records.advance_grace(records.n1, 1000)
     assert records.state is NodeState.SILENT
 
 
