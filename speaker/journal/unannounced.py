@@ -7,6 +7,7 @@ from functools import cache
 from typing import TYPE_CHECKING, Final
 
 from speaker.decide.diagnosis import address_problem, pooled_addresses
+from speaker.decide.obstacles import has_pods
 from speaker.decide.unannounced import POD_START_S
 from speaker.journal.causes import Reason, is_outage
 from speaker.journal.entries import UnannouncedEntry
@@ -52,7 +53,9 @@ class UnannouncedAddresses:
         without_session = not any(self._established.values())
         if without_session != self._without_session:
             self._without_session = without_session
-            self._to_check = [each for each in self._decider.in_use() if self._decider.owner(each) is None]
+            self._to_check = [
+                address for address in self._decider.in_use() if self._decider.owner(address) is None
+            ]
             self.tick(at)
 
     def tick(self, at: float) -> None:
@@ -60,7 +63,9 @@ class UnannouncedAddresses:
         if not self._to_check and self._batches != self._decider.batches:
             # When another node with a BGP peer joins, the decider does not evaluate this node's addresses again.
             self._batches = self._decider.batches
-            self._to_check = [each for each, entry in self.current.items() if entry.reason == Reason.NO_PEERS]
+            self._to_check = [
+                address for address, entry in self.current.items() if entry.reason == Reason.NO_PEERS
+            ]
         self._check(self._to_check[:ADDRESSES_PER_TICK], at)
         del self._to_check[:ADDRESSES_PER_TICK]
 
@@ -104,12 +109,12 @@ class UnannouncedAddresses:
             problems = {Reason.NO_SESSION}
         if not problems or None in problems:
             return ""
-        endpoints = [each for key in keys for each in self._decider.endpoint_kinds(key)]
-        if not all(each.conditions.terminating for each in endpoints):
+        if any(has_pods(self._decider, key) for key in keys):
             return min(filter(None, problems))
         # Terminating Pods begin no outage, because every scale to zero has them. Nor do they end one, because the Pods
         # of a dead node stay terminating.
-        if endpoints and last is not None and is_outage(last.reason):
+        terminating = [endpoint for key in keys for endpoint in self._decider.endpoint_kinds(key)]
+        if terminating and last is not None and is_outage(last.reason):
             return last.reason
         return Reason.NO_ENDPOINTS
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import os
 import signal
 import time
@@ -64,6 +65,7 @@ from speaker.announcer import (
     ReadinessCheck,
 )
 from speaker.decide.changes import Decisions
+from speaker.decide.obstacles import advice_about
 from speaker.decide.protocols import LAYER2
 from speaker.decide.readonly import DecisionView
 from speaker.layer2.blocked import BlockedAddresses
@@ -237,10 +239,8 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
                 self._loop.record(service, "Warning", "announceFailed", advice.after(message))
 
     def _advice(self, remedy: Announcement, address: Address) -> Advice:
-        config = self._decider.config or Config()
-        pool = config.pool_of(address)
-        pools = (pool.name,) if pool is not None else ()
-        return Advice(remedy, pools=pools, nodes=(self._decider.node,), source=config.source)
+        advice = advice_about(self._decider, remedy, "", address)
+        return dataclasses.replace(advice, nodes=(self._decider.node,))
 
     def _is_needed(self) -> bool:
         """Whether this IP version's responder must run, because a ring member or a pool has an address of that version.
