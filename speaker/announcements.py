@@ -104,7 +104,7 @@ class Announcements:
         return self._withdraw([ServiceAddress(service, address) for service in self._shown.get(address, ())])
 
     def claim_changed(self, address: Address) -> list[Notice]:
-        """Mark the address as withdrawn if this node must no longer answer ARP or NDP for it, and return the notices."""
+        """Mark the address as withdrawn if this node must no longer answer ARP or NDP for it. Return the notices."""
         return self.silenced(address) if self._silent(address) else []
 
     def interfaces_changed(self, names: Collection[str], reason: str = "interfaceDown") -> list[Notice]:

@@ -154,8 +154,8 @@ def _advice(reason: RejectReason, peer: str) -> str | None:
     match reason:
         case RejectReason.UNDECRYPTABLE:
             return (
-                f"the memberlist secret of peer {peer} differs from this speaker's; it is not in the ring until both hold the "
-                "same"
+                f"the memberlist secret of peer {peer} differs from this speaker's; "
+                "it is not in the ring until both hold the same"
             )
         case RejectReason.UNENCRYPTED:
             return (

@@ -51,7 +51,10 @@ class LossYield:
         if self._prefixes is None and link.yields:
             link.stop(now)
         if before is None and self._prefixes is not None:
-            text = "this node's link loses packets, so its addresses move to other nodes; check its cable and switch port"
+            text = (
+                "this node's link loses packets, so its addresses move to other nodes; "
+                "check its cable and switch port"
+            )
             self._write(Line("warning", "lossYieldStarted", {"msg": text}))
         elif before is not None and self._prefixes is None:
             self._write(Line("info", "lossYieldEnded", {}))

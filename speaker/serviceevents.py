@@ -1,4 +1,7 @@
-"""Posts the speaker's Kubernetes Events: announced and unannounced Services, pools that hold node addresses, and maintenance."""
+"""Posts the speaker's Kubernetes Events.
+
+They are about announced and unannounced Services, pools that hold node addresses, and maintenance.
+"""
 
 from __future__ import annotations
 

@@ -102,7 +102,7 @@ class ApiServerStatus(msgspec.Struct, frozen=True):
     state: str
     reason: str = ""
     yields: bool = False
-    """Whether this node leaves the API servers' address to others, because its server is not ready or recently was not."""
+    """Whether this node leaves the API servers' address to others, as its server is not ready or recently was not."""
 
 
 class OutsiderStatus(msgspec.Struct, frozen=True):
@@ -145,7 +145,7 @@ class RingStatus(msgspec.Struct, frozen=True):
     reboots: dict[str, int] = {}
     """The number of reboots in the last 30 minutes, for each node that had more than one."""
     round_trip_ms: dict[str, float] = {}
-    """The round-trip time of signed heartbeats in the last 10 s, for each monitored member that regularly answers some."""
+    """The round-trip time of signed heartbeats in the last 10 s, for each monitored member that answers regularly."""
     gateway: str = ""
     """Whether the default gateway loses probes: `clean` or `lossy`. Empty unless members recently missed heartbeats."""
 

@@ -40,7 +40,7 @@ class TickSchedule:
         self._busy_until = self._tick_at = float("-inf")
 
     def changed(self, now: float) -> None:
-        """Run the periodic work at short intervals for the next BUSY_S, so that timers started by a change fire on time."""
+        """Run the periodic work at short intervals for the next BUSY_S, so that a change's timers fire on time."""
         self._busy_until = now + BUSY_S
 
     def passed(self, now: float, *, had_input: bool) -> None:

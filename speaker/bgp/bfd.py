@@ -30,7 +30,10 @@ log = structlog.get_logger()
 
 SETTLE_S: Final = 0.1
 """The delay between the end of a BFD session and the next BGP connection to its router."""
-LOCKED_OUT: Final = "after a BFD failure BIRD refuses a node for 60 s or more, unless it has `error wait time 1, 5`, see docs/bfd.md"
+LOCKED_OUT: Final = (
+    "after a BFD failure BIRD refuses a node for 60 s or more, "
+    "unless it has `error wait time 1, 5`, see docs/bfd.md"
+)
 _NO_ROUTE: Final = SessionReport(Key(""), problem="this node has no route to the peer")
 
 
@@ -73,7 +76,7 @@ class BfdMonitor:
         self._want()
 
     def start(self, router: PeerSession) -> None:
-        """Start a BGP session, but first wait for the end of any BFD session left from an earlier one with that router."""
+        """Start a BGP session, but first wait for the end of any BFD session from an earlier one with that router."""
         self._retire()
         if any(_same_place(router.config, old.config) for old in self._retiring):
             self._starting.append(router)

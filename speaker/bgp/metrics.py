@@ -16,7 +16,10 @@ if TYPE_CHECKING:
 
 
 def _count(messages: Mapping[Kind, int], name: str) -> int:
-    """Return the count of one BGP message type, looked up by name because a speaker without peers never imports `Kind`."""
+    """Return the count of one BGP message type.
+
+    It is looked up by name, because a speaker without peers never imports `Kind`.
+    """
     return sum(count for kind, count in messages.items() if kind.name == name)
 
 

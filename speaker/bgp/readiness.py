@@ -123,7 +123,7 @@ class Expectation:
         return self._decider.unadvertised()
 
     def _could_advertise_to(self, peer: Peer, version: int) -> bool:
-        """Whether the configuration would let this node advertise a route of this IP version to `peer`, for any Service.
+        """Whether the configuration lets this node advertise a route of this IP version to `peer`, for any Service.
 
         If part of the configuration is invalid, a matching advertisement is assumed to exist. The current Services are
         ignored on purpose. Otherwise, in a rolling update that breaks BGP, speakers with nothing to advertise would

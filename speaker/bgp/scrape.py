@@ -1,4 +1,7 @@
-"""Finds the BGP sessions of other speakers, from their metrics or /status, or else from their ServiceBGPStatus objects."""
+"""Finds the BGP sessions of other speakers.
+
+It reads their metrics or /status, or else their ServiceBGPStatus objects.
+"""
 
 from __future__ import annotations
 

@@ -242,7 +242,10 @@ class BootKeeper:
             prefixes = None
             keeps = False
         if keeps and not self._keeps_addresses:
-            text = "announcing during the wait after a boot, because the ring cannot be told which addresses to take over"
+            text = (
+                "announcing during the wait after a boot, "
+                "because the ring cannot be told which addresses to take over"
+            )
             self._write(Line("warning", "bootWaitKeepsAddresses", {"msg": text}))
         self._keeps_addresses = keeps
         return frozenset() if keeps else prefixes

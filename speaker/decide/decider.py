@@ -386,7 +386,7 @@ class Decider(DecisionState):
         return evaluated
 
     def _work_of(self, key: str) -> int:
-        """Estimate the cost of evaluating a Service: its endpoint count, plus that of Services sharing its addresses."""
+        """Estimate the cost of evaluating a Service: its endpoints, plus those of Services sharing its addresses."""
         sharing = {user for address in self.announced_for(key) for user in self._users[address]} - {key}
         return self._endpoints_of(key).size + sum(1 + len(self._views[user].endpoints) for user in sharing)
 

@@ -240,7 +240,8 @@ def _notes(
     if kept := decider.kept(key):
         yield (
             f"another controller writes its status, which shows {_few(found)}, in no pool. "
-            f"{_few(map(str, kept))}, its last from a pool, stays announced, but kube-proxy forwards only what the status shows: "
+            f"{_few(map(str, kept))}, its last from a pool, stays announced, "
+            "but kube-proxy forwards only what the status shows: "
             "switch the other controller off (k3s: --disable=servicelb)"
         )
     if others := _announced_for_others(decider, key):
@@ -248,7 +249,10 @@ def _notes(
         yield f"its address is announced for {_few(others)}, but it has itself {without}"
     addresses = decider.announced_for(key)
     if leaving := [str(each) for each in addresses if each in decider.in_grace]:
-        yield f"{_few(leaving)} has lost its pool or an advertisement, and stays as it was only for a grace period of {GRACE_S:g} s"
+        yield (
+            f"{_few(leaving)} has lost its pool or an advertisement, "
+            f"and stays as it was only for a grace period of {GRACE_S:g} s"
+        )
     problems = {each: address_problem(decider, key, each) for each in addresses} if len(addresses) > 1 else {}
     for address, problem in problems.items():
         if problem is not None and not all(problems.values()):
@@ -264,8 +268,8 @@ def _notes(
             yield f"{owner} is in maintenance and announces {address} all the same: no other node can"
         else:
             yield (
-                f"{owner} goes on announcing {address} in spite of its label {MAINTENANCE_LABEL}: a speaker in the ring does "
-                "not know the label (MetalLB's, or an earlier vipring)"
+                f"{owner} goes on announcing {address} in spite of its label {MAINTENANCE_LABEL}: "
+                "a speaker in the ring does not know the label (MetalLB's, or an earlier vipring)"
             )
 
 
@@ -291,10 +295,12 @@ def _left_behind(service: Service, found: list[str]) -> str:
     MetalLB up to v0.12 served Services of every class. The class is immutable while the type is LoadBalancer.
     """
     return (
-        f'its loadBalancerClass "{shown(service.spec.load_balancer_class or "")}" is another load balancer\'s, but its status '
-        f"shows {_few(found)}, from a pool here: MetalLB up to v0.12 gave such addresses and announced them, vipring does not. "
-        "If no other load balancer serves that class, change the Service's type to ClusterIP and back to LoadBalancer, without "
-        f"the class and with loadBalancerIP: {shown(found[0])}. If a Gateway or an operator owns the Service, have it omit the class"
+        f'its loadBalancerClass "{shown(service.spec.load_balancer_class or "")}" is another load balancer\'s, '
+        f"but its status shows {_few(found)}, from a pool here: "
+        "MetalLB up to v0.12 gave such addresses and announced them, vipring does not. "
+        "If no other load balancer serves that class, change the Service's type to ClusterIP and back to LoadBalancer, "
+        f"without the class and with loadBalancerIP: {shown(found[0])}. "
+        "If a Gateway or an operator owns the Service, have it omit the class"
     )
 
 

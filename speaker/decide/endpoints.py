@@ -58,7 +58,7 @@ class ServiceEndpoints:
 
     @property
     def needs_list(self) -> bool:
-        """Whether the slices must be listed again: they fit MAX_ENDPOINTS again, but some are stored only as summaries."""
+        """Whether the slices must be listed again: they fit MAX_ENDPOINTS again, but some are only summaries."""
         return self._folded > 0 and self.size <= MAX_ENDPOINTS
 
     def set(self, piece: EndpointSlice) -> None:

@@ -106,7 +106,7 @@ class DecisionState:
         return len(self.election.owners())
 
     def elected_of(self, version: int) -> int:
-        """Count the addresses of one IP version that need an elected owner: layer 2 addresses and floating next hops."""
+        """Count the addresses of one IP version that need an owner: layer 2 addresses and floating next hops."""
         return sum(address.version == version for address in self.election.owners())
 
     @property
@@ -119,7 +119,7 @@ class DecisionState:
         return self.election.eligible
 
     def absent_nodes(self) -> frozenset[str]:
-        """Return the usable, uncordoned Nodes that cannot own addresses because their speaker is absent or ineligible."""
+        """Return the usable, uncordoned Nodes that cannot own addresses, as their speaker is absent or ineligible."""
         return frozenset(self._usable_nodes - self.election.eligible)
 
     def in_maintenance(self) -> bool:

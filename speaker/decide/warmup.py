@@ -44,7 +44,7 @@ class EndpointWarmup:
         """The Services whose kube-proxy health check is polled. True once a check has shown that kube-proxy lags."""
         self._since: dict[str, dict[str, float]] = {}
         self._outgoing: set[str] = set()
-        """The Services whose terminating endpoints count as ready while the local kube-proxy programs a new endpoint."""
+        """The Services whose terminating endpoints count as ready while the local kube-proxy programs a new one."""
         self._newly_cluster: dict[str, float] = {}
         self.newly_spread: Final[dict[str, float]] = {}
 

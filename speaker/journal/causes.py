@@ -174,7 +174,7 @@ class Causes:
         return name in self._gone
 
     def eligibility(self, name: str, *, full: bool, lossy: bool = False) -> bool:
-        """Record whether a live member may own every address (`full`). Returns True if it has just lost or regained that.
+        """Record whether a live member may own every address (`full`). Return True if that has just changed.
 
         `lossy` means that the member gives up addresses because its link loses packets. That is a planned move, so the
         result is False.

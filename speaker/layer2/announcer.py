@@ -497,7 +497,7 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
     def _process(
         self, event: Counters | Exited | LeaseExpired | Stalled | Sighted | MembersHeard | PortsChanged
     ) -> None:
-        """Handle a responder event that concerns no single address's ownership, such as counters, a stall or an exit."""
+        """Handle a responder event that concerns no address's ownership, such as counters, a stall or an exit."""
         facts = self.facts
         match event:
             case Counters():

@@ -50,7 +50,7 @@ class BlockedAddresses:
                     self.revision += 1
 
     def status(self, lost_links: Container[str]) -> tuple[BlockedStatus, ...]:
-        """Return the blocking interfaces for /status, except `lost_links`, which the readiness check already reports."""
+        """Return the blocking interfaces for /status, except `lost_links`, which the readiness check reports."""
         alike: dict[tuple[str, str, bool], list[str]] = {}
         for address, found in self._found.items():
             for port in found.blocked_by:

@@ -76,7 +76,9 @@ class _Handover(NamedTuple):
 
 _REACTIONS: Final[Mapping[Contest, str]] = {
     Contest.DEFENDED: "; this node, which owns it, announces it again, once in 10 s at most",
-    Contest.GIVEN_UP: "; this node, which owns it, goes on answering, but has announced it in vain and does not any more",
+    Contest.GIVEN_UP: (
+        "; this node, which owns it, goes on answering, but has announced it in vain and does not any more"
+    ),
 }
 """The end of the log message, which says how this node reacts to a conflict."""
 
@@ -123,7 +125,10 @@ def priority_key(priority: int) -> int:
     return priority or LAST_TURN
 
 
-_UNSPECIFIED: Final[Mapping[int, Address]] = {4: ip_address("0.0.0.0"), 6: ip_address("::")}  # noqa: S104 - no address to listen at
+_UNSPECIFIED: Final[Mapping[int, Address]] = {
+    4: ip_address("0.0.0.0"),  # noqa: S104 - no address to listen at
+    6: ip_address("::"),
+}
 
 
 class Claims:
@@ -172,7 +177,7 @@ class Claims:
     # Input from Kubernetes and the ring
 
     def know(self, node: str) -> None:
-        """Remember a Node's name, so that logs can show it instead of the name hash in that node's ARP or NDP frames."""
+        """Remember a Node's name, so that logs can show it instead of the name hash in its ARP or NDP frames."""
         self._nodes[name_hash(node).hex()] = node
 
     def forget_deleted(self, nodes: AbstractSet[str], now: float) -> None:
@@ -249,7 +254,7 @@ class Claims:
         )
 
     def repeat_members(self) -> None:
-        """Resend the live members to the responder, which makes it test its links and look for members' unknown MACs."""
+        """Resend the live members to the responder, which then tests its links and looks for their unknown MACs."""
         self._responder.set_members(self._ours, alive=True)
 
     def member_changed(self, view: MemberView) -> None:

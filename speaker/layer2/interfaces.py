@@ -48,12 +48,12 @@ class InterfaceRestrictions:
         return gone
 
     def missing(self) -> dict[str, tuple[str, ...]]:
-        """Map each owned address that had no usable interface at the last check to the interfaces it is restricted to."""
+        """Map each owned address without a usable interface at the last check to those that it is restricted to."""
         found = (each for each in self._stranded if each in self._restricted)
         return {str(each): tuple(sorted(self._restricted[each])) for each in found}
 
     def stranded(self, interfaces: Collection[str]) -> set[Address]:
-        """Find this node's addresses that may be announced on none of `interfaces`, and return the newly affected ones."""
+        """Find this node's addresses that may be announced on none of `interfaces`. Return the newly affected ones."""
         decider = self._decider
         before = self._stranded
         self._stranded = {

@@ -163,7 +163,7 @@ class Relay(Announcer, ReadinessCheck, Listener):
         self._input(partial(self._core.member_doubted, view))
 
     def member_probed(self, result: MemberProbed) -> None:
-        """Pass the result of a node's ARP or NDP probe to the core, even if it was the ring that asked for the probe."""
+        """Pass the result of a node's ARP or NDP probe to the core, even if the ring asked for the probe."""
         self._core.responder_probed(result.name, result.answer)
 
     def set_speakers(self, nodes: Collection[str]) -> None:

@@ -300,7 +300,7 @@ class RelayCore:
         return self._planner.committed
 
     def awaited(self, address: Address) -> frozenset[str]:
-        """Return the unreachable nodes that may have open connections to the address, and may still return with them."""
+        """Return the unreachable nodes that may have open connections to the address, and may return with them."""
         return self._planner.awaited(address)
 
     def groups(self, address: Address) -> list[Group]:
@@ -335,7 +335,7 @@ class RelayCore:
         return self._planner.shares(address)
 
     def lacks_map(self, address: Address) -> bool:
-        """Whether the address cannot be spread as configured, because all MAX_MAPS client-to-node hash maps are taken."""
+        """Whether the address cannot be spread as configured, as all MAX_MAPS client-to-node hash maps are taken."""
         return self._planner.lacks_map(address)
 
     @property
@@ -353,7 +353,7 @@ class RelayCore:
         return self._planner.avoided_count
 
     def namespaces_of(self, client_list: int) -> tuple[str, ...]:
-        """Return the namespaces whose connections are recorded in the client list (an nftables set) with this number."""
+        """Return the namespaces whose connections are in the client list (an nftables set) with this number."""
         return self._planner.client_lists.namespaces_of(client_list)
 
     def neighbours(self) -> list[ProbedNeighbour]:

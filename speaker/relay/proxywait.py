@@ -36,7 +36,7 @@ class KubeProxyWait:
         self._booting |= self._missing.issuperset(VERSIONS)
 
     def set_found(self, version: int) -> None:
-        """Record that kube-proxy's rules for an IP version have existed on this node, so that their loss is reported."""
+        """Record that kube-proxy's rules for an IP version have existed here, so that their loss is reported."""
         self._found.add(version)
 
     def see(self, view: MemberView) -> None:

@@ -1,4 +1,4 @@
-"""The compatibility mode: which MetalLB version's election rules apply, so that all speakers elect the same owner. Pure.
+"""The compatibility mode: which MetalLB version's rules apply, so that all speakers elect the same owner. Pure.
 
 A speaker derives it from the speaker Pods and the members' metadata. MetalLB's speakers send no metadata.
 """

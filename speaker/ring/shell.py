@@ -514,7 +514,7 @@ class RingKeeper:
         )
 
     async def _become_eligible(self, ring: Ring, tasks: TaskGroup, api_synced: anyio.Event) -> None:
-        """Wait for the initial API sync, join the speakers that it lists, and only then become eligible for addresses."""
+        """Wait for the first API sync, join the speakers that it lists, and only then become eligible."""
         await api_synced.wait()
         await self._first_join(ring, tasks)
         self._api_synced = True

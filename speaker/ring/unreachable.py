@@ -70,7 +70,7 @@ class Reachability:
         self._tried.pop(address, None)
 
     def another_secret(self, address: str, now: float) -> None:
-        """Record that the packets of the speaker at `address` cannot be decrypted, which indicates a different secret."""
+        """Record that the packets of the speaker at `address` cannot be decrypted, a sign of a different secret."""
         self._note(address, ANOTHER_SECRET, now, now)
 
     def _note(self, address: str, problem: str, since: float, now: float, sure_s: float = SURE_S) -> None:
@@ -78,7 +78,7 @@ class Reachability:
         self._tried[address] = _Tried(since if before is None else before.since, now, problem, sure_s)
 
     def outsiders(self, running: Iterable[str]) -> list[UnreachableSpeaker]:
-        """Return the speakers, among the addresses in `running`, that have been unreachable long enough to be reported."""
+        """Return the speakers at the addresses in `running` that have been unreachable long enough to report."""
         found = []
         for address in running:
             tried = self._tried.get(address)

@@ -51,7 +51,7 @@ class Gaps:
                 yield gap
 
     def hands_over(self, address: Address, nodes: Collection[str], node_address: Address) -> bool:
-        """Whether a layer 2 address can move between `nodes` without a reset, and is served only by one given interface.
+        """Whether a layer 2 address can move between `nodes` without a reset, and only one given interface serves it.
 
         That interface is the one in the subnet of `node_address`. All `nodes` must be in the address's relay group
         there.

@@ -26,7 +26,8 @@ def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, 
         ("packets", "TCP packets of other nodes' connections that were relayed.", counters.relayed),
         (
             "second_choices",
-            "SYNs and UDP datagrams relayed to another node because kube-proxy picked a Pod on an unreachable node, or none.",
+            "SYNs and UDP datagrams relayed to another node "
+            "because kube-proxy picked a Pod on an unreachable node, or none.",
             counters.second_choices,
         ),
         (
@@ -46,7 +47,8 @@ def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, 
         ),
         (
             "refused_packets",
-            "SYNs answered with a reset because they were for a dead node's API server, or for a Pod that the reporter marked.",
+            "SYNs answered with a reset because they were for a dead node's API server, "
+            "or for a Pod that the reporter marked.",
             counters.refused,
         ),
         (

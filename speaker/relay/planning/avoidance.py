@@ -162,7 +162,7 @@ class Avoidance:
         return [AvoidedEndpoint(ip_address(endpoint), *found[endpoint][:2]) for endpoint in sorted(found)]
 
     def node_of(self, address: bytes, endpoint: bytes) -> str:
-        """Return the node that hosts `endpoint`, or an empty string if the Service address does not avoid `endpoint`."""
+        """Return the node that hosts `endpoint`, or an empty string if the Service address does not avoid it."""
         return self._by_address.get(address, _NOTHING)[1].get(endpoint, _NEW)[0]
 
     def update(

@@ -351,7 +351,7 @@ class Planner:
         return commands
 
     def awaited(self, address: Address) -> frozenset[str]:
-        """Return the unreachable nodes that may have open connections to the address, and may still return with them."""
+        """Return the unreachable nodes that may have open connections to the address, and may return with them."""
         return self._planned[address].awaited if address in self._planned else _NOBODY
 
     def groups(self, address: Address) -> list[Group]:
@@ -384,7 +384,7 @@ class Planner:
         return {names[link.interface]: shares for link, shares in found.items() if link in self._links}
 
     def lacks_map(self, address: Address) -> bool:
-        """Whether the address cannot be spread as configured, because all MAX_MAPS client-to-node hash maps are taken."""
+        """Whether the address cannot be spread as configured, as all MAX_MAPS client-to-node hash maps are taken."""
         return self._spreading.lacks_map(address)
 
     def avoided(self, address: Address) -> list[AvoidedEndpoint]:

@@ -137,7 +137,7 @@ class SpreadPlanner:
     def set_nodes(
         self, eligible: frozenset[str], maintenance: frozenset[str], cordoned: frozenset[str] = frozenset()
     ) -> None:
-        """Set the nodes that may get new connections, those in maintenance, and those of them that are only cordoned."""
+        """Set the nodes that may get new connections, those in maintenance, and which of these are only cordoned."""
         if (eligible, maintenance, cordoned) != (self._eligible, self._maintenance, self._cordoned):
             self._eligible = eligible
             self._maintenance = maintenance

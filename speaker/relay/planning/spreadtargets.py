@@ -31,7 +31,7 @@ class SpreadTargets:
         return True
 
     def nodes(self) -> frozenset[str]:
-        """Return the nodes that may get spread connections: those that can own addresses, or could if their speaker ran.
+        """Return the nodes that may get spread connections: they can own addresses, or could if their speaker ran.
 
         A cordoned node is left out while its speaker is absent, because the node may be about to reboot.
         """

@@ -26,7 +26,7 @@ class NodeList:
         self._node = node
         self.current: Mapping[str, NodeAddresses] = {}
         self._deleted: dict[str, tuple[NodeAddresses, float]] = {}
-        """The recently deleted Nodes, each with its addresses and the time at which it is forgotten, the earliest first."""
+        """The recently deleted Nodes, the earliest first, each with its addresses and the time to forget it."""
         self.places: dict[str, list[Place]] = {}
         """The addresses at which each node is probed, as computed by the last `locate`."""
         self.shared_addresses = False

@@ -318,7 +318,7 @@ class NodeProbes:
 
     @property
     def failure_is_imminent(self) -> bool:
-        """Whether a verified neighbour has dropped out of the ring and not answered since, so its failure is imminent."""
+        """Whether a verified neighbour has dropped out of the ring and not answered since, so it is about to fail."""
         targets = (
             each
             for name in self.table.by_node.keys() & self.members.lost

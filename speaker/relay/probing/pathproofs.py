@@ -41,7 +41,7 @@ class PathProbes:
 
     @property
     def undecided(self) -> bool:
-        """Whether to probe again soon: a secondary network has no result yet, or a working one has an unanswered probe."""
+        """Whether to probe again soon: a secondary network has no result yet, or a working one owes an answer."""
         return None in self.works.values() or any(self.works[link] for link in self._pending)
 
     def sent(self) -> None:

@@ -148,7 +148,7 @@ class PodProbes:
                 self._set_due(check, min(check.due, max(now, check.sent + SILENT_S)))
 
     def probe_now(self, node: str, now: float) -> None:
-        """Bring forward the SYN probes of a node's Pods, after it has missed a heartbeat or changed state in the ring."""
+        """Bring forward the SYN probes of a node's Pods, after a missed heartbeat or a new state in the ring."""
         for check in self._by_node.get(node, {}).values():
             if not self._members.missing_from_ring(node):
                 check.outlives_speaker = False

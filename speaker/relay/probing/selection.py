@@ -117,7 +117,7 @@ class Selection:
 
     @property
     def samples_majority(self) -> bool:
-        """Whether there are so many speakers that only a sample is pinged to check that this node reaches a majority."""
+        """Whether there are so many speakers that this node pings only a sample to check for a majority."""
         return len(self._circle) >= ALL_UP_TO
 
     def voters(self, count: int) -> Sequence[str]:
@@ -197,7 +197,7 @@ class Selection:
         return name in self._assumed
 
     def follow_member(self, name: str, state: MemberState, now: float) -> None:
-        """Update whether a node is assumed to relay: it is while in the ring, and for RESTART_S after a graceful leave."""
+        """Update whether a node is assumed to relay: while in the ring, and for RESTART_S after a graceful leave."""
         self._unneeded_since.pop(name, None)
         if state.present and name not in self._foreign:
             self._assume(name)

@@ -112,7 +112,8 @@ class NamespaceResults(NamedTuple):
     in_grace: frozenset[str] = frozenset()
     """The nodes whose Pods get no new connections, but whose open connections must not be reset yet.
 
-    Either the grace period of the node or of its endpoints is still running, or the node is returning or has no speaker.
+    Either the grace period of the node or of its endpoints is still running, or the node is returning or has no
+    speaker.
     """
     disputed: frozenset[str] = frozenset()
     """The nodes in `dead` that may still serve UDP, because a NetworkPolicy can drop the SYN probes and admit UDP.

@@ -19,7 +19,10 @@ EXPECTED_S: Final = 120.0
 """How long after the latest reset command the relay process's reports still add to the reset statistics."""
 
 Order: TypeAlias = tuple[int, bytes, int]
-"""The key that matches a `ConnectionsReset` event to its command: (ID of the node failure, packed endpoint IP, port)."""
+"""The key that matches a `ConnectionsReset` event to its command.
+
+It has the ID of the node failure, the packed endpoint IP and the port.
+"""
 
 
 class ResetKind(StrEnum):

@@ -37,8 +37,10 @@ class Change:
 
 
 class VipV4(IPv4Address):
-    """The address of a Service, which is looked up some ten thousand times a schedule: its hash is worked out once, and so is the
-    segment that it belongs to."""
+    """The address of a Service.
+
+    It is looked up some ten thousand times in a schedule, so its hash and its segment are computed once.
+    """
 
     __slots__ = ("_hash", "lan")
 

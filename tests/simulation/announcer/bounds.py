@@ -17,11 +17,15 @@ class Bound(NamedTuple):
 
 
 CALM_S: Final = 1.2
-"""Where nothing but the API server's objects and plain members change: three polls of a holder that has let go, a window, a
-contest."""
+"""The bound if only the API server's objects and plain members change.
+
+It covers three polls of a holder that has let go, a window and a contest.
+"""
 SEVERAL_S: Final = 3.0
-"""Where several faults are near each other, and each may begin in the middle of what another one has caused: the lease of a
-hung speaker, a verdict, three polls, a window. Nothing is promised for that."""
+"""The bound if several faults are so close that each may begin amid the effects of another.
+
+It covers the lease of a hung speaker, a verdict, three polls and a window. Nothing is promised for that.
+"""
 ANOTHER_S: Final = 1.0
 """On top of the longest bound of several, if that is more: what another death takes."""
 BRIEF_DEATH_S: Final = 0.85
@@ -33,7 +37,8 @@ API_S: Final = (0.0, 3.0)
 BOUNDS: Final[dict[Kind, Bound]] = {
     # chaos/scenarios, power-off and kill-speaker: outage at most 1 s.
     "die": Bound(1.0, 4.0),
-    # chaos/scenarios, restart-speaker, promises more (nothing lost); a heir that is not told to take over takes its time.
+    # chaos/scenarios, restart-speaker, promises more (nothing lost); a heir that is not told to take over takes its
+    # time.
     "leave": Bound(1.0, 4.0),
     # chaos/scenarios, hang, hang-responder, hang-both: at most 2.5 s at a stretch.
     "stall": Bound(2.5, 4.0),
@@ -42,7 +47,8 @@ BOUNDS: Final[dict[Kind, Bound]] = {
     "deaf": Bound(4.0, 7.0),
     # The same; but a speaker that is restarted just before it notices begins anew, a second later.
     "deaf-restart": Bound(6.0, 7.0),
-    # Not in chaos/scenarios. Who asks it at its own MAC is not heard until it has sent something, after a second at most.
+    # Not in chaos/scenarios. Who asks it at its own MAC is not heard until it has sent something, after a second at
+    # most.
     "replug": Bound(1.2, 2.0),
     # No promise: the segment itself is cut, or nobody can be heard, or a stranger answers for everything.
     "cut": Bound(SEVERAL_S, 4.0),
@@ -91,8 +97,11 @@ class Near:
         self._bursts.append((begins, ends))
 
     def lost_s(self, since: float, now: float) -> float:
-        """How much of a time without an owner bursts took. It does not count: whoever asks in one can hear nobody who proves
-        that the link works, and must not announce."""
+        """How much of a time without an owner was taken by bursts of loss.
+
+        It does not count, because a node that asks during a burst hears nobody who proves that the link works, and must
+        not announce.
+        """
         return sum(max(0.0, min(ends, now) - max(begins, since)) for begins, ends in self._bursts)
 
     def none_s(self, lan: int, since: float) -> float:

@@ -1,7 +1,7 @@
 """What clients see: datagrams of hosts over their neighbour tables, and the promises to them.
 
-Every host sends to every address there is. A datagram is taken by the kernel of the node that the host's entry leads to,
-whoever announces the address; it is served if that node does.
+Every host sends to every address there is. A datagram is taken by the kernel of the node that the host's entry leads
+to, whoever announces the address; it is served if that node does.
 """
 
 from __future__ import annotations
@@ -23,8 +23,11 @@ PERIOD_S: Final = EVERY_S[1] + 2 * SAMPLE_S
 LEARNS_S: Final = 0.1 + PERIOD_S
 """Until a host's datagrams go to whoever announces an address: the second gratuitous request."""
 LEARNS_LOST_S: Final = 1.1 + PERIOD_S
-"""The same where frames are lost: the fourth. Where the segment is or was cut: the next one, as what an owner announced behind
-the cut was not heard on this side."""
+"""The same where frames are lost: the fourth.
+
+Where the segment is or was cut, it is the next one, because what an owner announced behind the cut was not heard on
+this side.
+"""
 NOTICED_S: Final = 0.5
 """Until the nodes on the two sides of a cut that is over know of each other."""
 ASKED_S: Final = 1.0 + GATEWAY_BACK_ALONE_S
@@ -80,11 +83,11 @@ class Clients:
         self._missed: dict[Of, float] = {}
         """Since when no datagram has been served, though one must be; and though somebody announces the address."""
         self._severed = float("-inf")
-        """When an owner may have been one that the hosts have not heard, and that nothing tells so but the gateway's answer."""
+        """When the hosts may not have heard an owner, and only the gateway's answer can reveal that."""
         self._waits = False
         """Whether the gateway, whose answer it is, is away itself."""
         self._unaware: set[Vip] = set()
-        """Addresses of owners behind a cut that have not missed the gateway long enough to take its answer for the end."""
+        """Addresses of owners behind a cut that have missed the gateway too briefly to take its answer as the end."""
         self._astray: set[Of] = set()
         """What no datagram has reached since such an owner was the only one to tell (docs/internals/limits-rare.md)."""
         self._owners: dict[Vip, tuple[list[str], float]] = {}
@@ -141,8 +144,11 @@ class Clients:
             self._severed = segment.now
 
     def fault_begins(self) -> None:
-        """A fault befalls a node. If that took over from one that was away until just now, or still is though the ring hears it, that one
-        may not know of it."""
+        """A fault befalls a node.
+
+        The node may have taken over from one that was away until just now, or still is although the ring hears it. That
+        one may not know of the takeover.
+        """
         if self._segment.now - self._away < NOTICED_S and not any(
             other.side for other in self._segment.nodes
         ):
@@ -150,21 +156,29 @@ class Clients:
             self._astray |= self._of(self._unaware)
 
     def replug(self, node: Node) -> None:
-        """A node is at another port of the switch: what it announces is missed from now on, also where the switch had only just found
-        it at the one before."""
+        """A node is at another port of the switch.
+
+        What it announces is missed from now on, even if the switch had only just found it at the previous port.
+        """
         self.replugged = self._segment.now
         for since in (self._missed, self._unserved):
             for of in [of for of in since if node.answers(of[1])]:
                 del since[of]
 
     def links_count_again(self) -> None:
-        """A node has its links back. After an outage several have at the same moment, and an address may go from one to the next before hosts
-        have learnt of the first."""
+        """A node has its links back.
+
+        After an outage, several get them back at the same moment, and an address may go from one to the next before the
+        hosts have learnt of the first.
+        """
         if self._segment.now - self._outage < RETURNS_S:
             self.cut = self._segment.now
 
     def heard_again(self, after_s: float) -> None:
-        """A node was deaf and dumb for so long: if it was put at another port since or just before, the switch learns of it from now on."""
+        """A node has neither received nor sent for so long.
+
+        If it was moved to another port in that time or just before, the switch learns of it from now on.
+        """
         if self._segment.now - self.replugged < after_s + REPLUGGED_S:
             self.replugged = self._segment.now
 
@@ -250,8 +264,10 @@ class Clients:
         return learns
 
     def _severed_s(self, now: float) -> float:
-        """How much longer hosts may have been using different nodes, where the gateway is to tell of the end of a cut: one that
-        has to ask reaches the owner at once."""
+        """How much longer hosts may have used different nodes, if the gateway must reveal the end of a cut.
+
+        A host that has to ask reaches the owner at once.
+        """
         if now - self._severed >= FRAMES_S[-1]:
             return 0.0
         return (2 if self._lossy else 1) * ASKED_S
@@ -276,8 +292,11 @@ class Clients:
                     )
 
     def judge_end(self, host_ended: float) -> None:
-        """In the end every entry leads to an owner. `host_ended`: when a host that answers everything was last there; an
-        entry may be its own until the table finds out. Raises BrokenPromiseError."""
+        """Check that every entry leads to an owner in the end, or raise BrokenPromiseError.
+
+        `host_ended` is when a host that answers everything was last there. An entry may lead to it until the table
+        finds out.
+        """
         segment = self._segment
         macs = {node.name: node.ports[self._lan.number].view.mac for node in segment.nodes}
         for web in self._webs():

@@ -41,12 +41,14 @@ TWO_S = 0.5
 TWO_BURSTS_S = 0.8
 """The same where frames are lost in bursts, or a segment carries nothing for a time."""
 KEPT_S = 0.3
-"""Where nothing but the API server's objects and plain members change, longest time without an owner once the address was
-announced, until a node finds that nobody may own it."""
+"""The longest time without an owner if only the API server's objects and plain members change.
+
+It counts once the address was announced, until a node finds that nobody may own it.
+"""
 HELD_S = 1.5
 """Longest time that a claim stays held while its holder does not announce: three polls, and one more that is lost."""
 UNKNOWN_S = 1.5
-"""Longest time that a node takes a member for a stranger where signatures get lost: until it has heard where that is."""
+"""How long a node takes a member for a stranger at most if signatures get lost: until it hears where that is."""
 SETTLE_S = 11.0
 TAKEN_S = 12.0
 """Longest time from a foreign host's end, or from a later election, until a claim that has waited for it announces."""
@@ -105,8 +107,11 @@ class Trial:
         self.none: dict[Vip, float] = {}
         self.vain: dict[tuple[Vip, str], float] = {}
         self.unknown: dict[tuple[Vip, str], float] = {}
-        """Since when an address has had two owners, lost its owner, had none, a node's claim for it is held in vain, or a node takes
-        a member for a stranger that has it."""
+        """Since when each unwanted state of an address has lasted.
+
+        It may have two owners, have lost its owner, or have none. A node may hold its claim in vain, or take a member
+        that has the address for a stranger.
+        """
         self.worst_two = 0.0
         self.worst_none: dict[float, float] = {}
         """Longest times without an owner, by the bound that applied."""
@@ -497,7 +502,10 @@ class Trial:
         self._judge_elections(address)
 
     def _unknown(self) -> bool:
-        """Whether a member may be unknown to another: where signatures get lost, one whose ring is cut, to who has started since."""
+        """Whether a member may be unknown to another.
+
+        If signatures get lost, a member whose ring is cut is unknown to those that have started since.
+        """
         since = self.ring_cut_at - START_S
         return (
             self.schedule.stripping
@@ -506,8 +514,10 @@ class Trial:
         )
 
     def _held_back(self, node: Node, address: IPv4Address) -> None:
-        """A node may hold an address back for a stranger's sake only if there is one, the host or the switch's cache, and if it knew
-        of no owner, or not the others' MACs, before that came."""
+        """A node may hold an address back for a stranger only if there is one: the host or the switch's cache.
+
+        Also, the node must have known of no owner, or not the others' MACs, before the stranger came.
+        """
         strange = min(self.strange, self.first) if self.schedule.suppressing else self.strange
         if strange == math.inf and self.schedule.stripping:
             # It has not heard yet where the members are; `_look` counts for how long.
@@ -529,9 +539,10 @@ class Trial:
         before a host or a cache could answer in their place, and that elects itself or, once all know the same of the
         API server, may own the address. While views differ each may elect another one, and nobody must.
 
-        Nobody must in two more cases (docs/internals/limits-rare.md). Where a node holds back because a host answers: a speaker
-        that was started anew does not know whose the address was. And where the links of the only nodes that policy Local
-        admits do not count yet, since others may own other addresses."""
+        Nobody must in two more cases (docs/internals/limits-rare.md). Where a node holds back because a host answers: a
+        speaker that was started anew does not know whose the address was. And where the links of the only nodes that
+        policy Local admits do not count yet, since others may own other addresses.
+        """
         segment = self.segment
         address = web.address
         lan = self.segment.lans[web.lan]

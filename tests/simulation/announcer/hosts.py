@@ -16,12 +16,18 @@ from announcer.layer2.wire.frame import Said, is_unspecified
 LOCKTIME_S: Final = 1.0
 """For so long after an entry has changed only a gratuitous request changes it again (arp(7), locktime)."""
 PROBES: Final = 3
-"""Questions to the neighbour's MAC, and by broadcast, before it counts as gone (arp(7), ucast_solicit, mcast_solicit)."""
+"""Questions to the neighbour's MAC, and by broadcast, before it counts as gone.
+
+See ucast_solicit and mcast_solicit in arp(7).
+"""
 
 
 class Times(NamedTuple):
-    """Settings of a neighbour table, in seconds (arp(7)): how long an answer proves a neighbour (half of it at least, half
-    more at most), the time between the first datagram after that and the first question, and between two questions."""
+    """The settings of a neighbour table, in seconds (arp(7)).
+
+    They are how long an answer proves a neighbour (between half and one and a half times that), the time from the first
+    datagram after that to the first question, and the time between two questions.
+    """
 
     reachable_s: float
     delay_s: float
@@ -116,8 +122,11 @@ class NeighbourTable:
         return entry.mac if entry.state in VALID else None
 
     def receive(self, frame: Said, now: float) -> None:
-        """An ARP frame comes in (RFC 826), or one of NDP (RFC 4861 7.2). A request for this host makes an entry for whoever asks; all
-        others only change one that is there. By NDP requests for others change none, and an entry is never too young."""
+        """An ARP frame (RFC 826) or an NDP frame (RFC 4861 7.2) comes in.
+
+        A request for this host makes an entry for its sender. All other frames only change an existing entry. With NDP,
+        requests for other hosts change none, and an entry is never too young.
+        """
         asked = frame.operation == arp.REQUEST and frame.target_ip == self.address
         asker = frame.sender_mac
         at = frame.sender_ip

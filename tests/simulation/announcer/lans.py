@@ -1,4 +1,4 @@
-"""The segments that each node is on, by the index of the interface there: which address belongs to which, and who is where.
+"""The segments of each node, by the index of its interface: which address belongs to which, and who is where.
 
 Those from IPV6 on speak NDP, the others ARP. A schedule has segments of one family: a speaker has a responder for each.
 """

@@ -430,8 +430,10 @@ class Node:
             self.segment.note(self.name, event)
 
     def answers(self, address: Vip) -> bool:
-        """Whether a request that arrives now would be answered. The core is not asked again before something has reached
-        it: what it does by its clock has woken it up."""
+        """Whether a request that arrives now would be answered.
+
+        The core is not asked again before something has reached it. What it does by its clock has woken it up.
+        """
         if not self.up or self.stalled:
             return False
         lan = address.lan

@@ -18,8 +18,11 @@ _OfApi: TypeAlias = Literal["service", "endpoints", "move", "exclude", "maintena
 _OfLoss: TypeAlias = Literal["burst", "burst-all"]
 Kind: TypeAlias = _OfNode | _OfSegment | _OfApi | _OfLoss | Literal["plain"]
 OF_NODES: tuple[Kind, ...] = get_args(_OfNode)
-"""`deaf-restart`: halfway through its speaker is killed, and starts behind the dead data path. `replug`: the node is at another port of
-the switch from one moment to the next, as with a bond."""
+"""The kinds of faults of one node.
+
+With `deaf-restart`, the node's speaker is killed halfway through, and starts behind the dead data path. With `replug`,
+the node is at another port of the switch from one moment to the next, as with a bond.
+"""
 OF_SEGMENT: tuple[Kind, ...] = get_args(_OfSegment)
 """The gateway is away, a host answers everything, or a whole segment carries nothing, which befalls one of two only."""
 OF_ONE: tuple[Kind, ...] = ("deaf", "gateway", "outage")
@@ -87,8 +90,10 @@ class Schedule:
 
 
 def draw(seed: int, *, quick: bool = False) -> Schedule:
-    """Draw a schedule of up to six faults and three changes in ten seconds, and up to four bursts of loss; one in ten has
-    changes only, up to six."""
+    """Draw a schedule of up to six faults and three changes in ten seconds, and up to four bursts of loss.
+
+    One schedule in ten has only changes, up to six.
+    """
     rng = random.Random(seed)
     nodes = rng.choice((2, 3, 3, 5))
     plain = rng.choice((0, 0, 1, 2))
@@ -125,7 +130,8 @@ def draw(seed: int, *, quick: bool = False) -> Schedule:
         local=local,
         loss=loss,
         suppressing=suppressing,
-        # On a segment that the ring does not run over nobody is known without a signature (docs/internals/limits-rare.md).
+        # On a segment that the ring does not run over nobody is known without a signature
+        # (docs/internals/limits-rare.md).
         stripping=stripping and lans == 1 and version == 4,
         ageing_s=ageing_s,
         faults=tuple(sorted(faults, key=lambda f: f.at)),

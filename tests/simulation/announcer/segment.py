@@ -1,5 +1,6 @@
-"""A segment under virtual time: real responder cores, and the speaker's own decisions and claims; everything around them
-is simulated.
+"""A segment under virtual time.
+
+The responders' cores and the speaker's decisions and claims are real. Everything around them is simulated.
 
 Ring and API server are models: each node learns after a delay of its own who lives, and what there is. Frames take a
 moment and may be lost, one by one or in bursts.
@@ -27,16 +28,20 @@ from tests.simulation.announcer.switch import USUAL_AGEING_S, Switch
 HOST_MAC = bytes.fromhex("0200000000fd")
 SAMPLE_S = 0.01
 LATENCY_S = (0.0001, 0.001)
-"""Until a process has read a frame. A host's kernel takes it as soon as the switch has it, so that an answer to a frame never
-overtakes it."""
+"""The time until a process has read a frame.
+
+A host's kernel takes the frame as soon as the switch has it, so that an answer never overtakes it.
+"""
 EVERY_S = (0.05, 0.1)
 """Between two datagrams of a host."""
 ANSWERING = (State.ANNOUNCING, State.HANDING_OVER)
 
 
 class Segment:
-    """Nodes, hosts, gateways and switches of one or more segments. `loss` is the probability that a frame is lost on its way to one
-    receiver; `released` nodes know of no segments."""
+    """Nodes, hosts, gateways and switches of one or more segments.
+
+    `loss` is the probability that a frame is lost on its way to one receiver. `released` nodes know of no segments.
+    """
 
     def __init__(
         self,
@@ -199,8 +204,10 @@ class Segment:
             self.send(host, self.wire.encode(frame), number)
 
     def datagram(self, host: Host, address: Vip) -> bytes | Node | None:
-        """A host sends a datagram. Returns the node that takes it; the MAC where that is no node's; None where it gets lost
-        or has to wait. Its kernel does so whoever announces the address."""
+        """A host sends a datagram. Returns the node whose kernel takes it, whoever announces the address.
+
+        The result is a MAC if that is no node's, and None if the datagram gets lost or has to wait.
+        """
         number = address.lan
         lan = self.lans[address.lan]
         mac = host.table.use(address.packed, self.now)

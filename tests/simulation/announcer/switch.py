@@ -42,7 +42,7 @@ class Switch:
         return port if now - heard < self._ageing_s else None
 
     def answer_for(self, frame: Said) -> bytes | None:
-        """The MAC that the switch itself gives in answer to a request, which then goes no further; None where it floods."""
+        """The MAC with which the switch itself answers a request, which then goes no further. None if it floods."""
         if not self.suppressing or frame.operation != arp.REQUEST or frame.destination != arp.BROADCAST:
             return None
         return self._said.get(frame.target_ip) if frame.sender_ip != frame.target_ip else None

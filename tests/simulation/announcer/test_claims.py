@@ -1,6 +1,8 @@
-"""Random schedules of faults: never two owners on a whole segment for more than 0.5 s (0.8 s in schedules with bursts of loss),
-never none for longer than the faults that are near in time allow (`bounds.py`), the right one in the end; and clients reach it
-(`clients.py`).
+"""Random schedules of faults.
+
+A whole segment never has two owners for more than 0.5 s (0.8 s in schedules with bursts of loss). It never has none
+for longer than the faults that are near in time allow (`bounds.py`). In the end it has the right one, and clients
+reach it (`clients.py`).
 
 VIPRING_SCHEDULES=10000 plays more of them; VIPRING_SEED=N begins with schedule N.
 """
@@ -27,13 +29,18 @@ T = TypeVar("T")
 SCHEDULES: Final = int(os.environ.get("VIPRING_SCHEDULES", "30"))
 A_PIECE: Final = 20
 UNSORTED: Final = (16, 25, 36, 94, 117)
-"""Schedules in which a node owns several addresses at once: what it hands over, and when, would follow the order of a set."""
+"""Schedules in which a node owns several addresses at once.
+
+What it hands over, and when, would follow the order of a set.
+"""
 
 
 class Played(NamedTuple):
-    """Of some schedules: the longest times with two owners, by whether there were bursts of loss, and with none, by the bound
-    that applied, and those in which clients missed an owner, by whether frames were lost (seconds), and the first that broke
-    a promise."""
+    """The worst times of some schedules, in seconds, and the first schedule that broke a promise.
+
+    The times with two owners are kept by whether there were bursts of loss, and those with none by the bound that
+    applied. Those in which clients missed an owner are kept by whether frames were lost.
+    """
 
     worst_two: Mapping[bool, float]
     worst_none: Mapping[float, float]

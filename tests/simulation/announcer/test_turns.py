@@ -1,4 +1,7 @@
-"""Of many addresses that a node announces at once those of the preferred pool come first; a changed preference moves nothing."""
+"""If a node announces many addresses at once, those of the preferred pool come first.
+
+A changed preference moves nothing.
+"""
 
 import random
 from collections.abc import Iterator
@@ -34,7 +37,7 @@ def _owns(node: Node, said: Said) -> bool:
 
 
 class Heard(Segment):
-    """A segment that remembers for which addresses nodes asked, and which they announced, in the order of the first frames."""
+    """A segment that remembers which addresses nodes asked for and announced, in the order of the first frames."""
 
     def __init__(self) -> None:
         self.asked: dict[bytes, None] = {}

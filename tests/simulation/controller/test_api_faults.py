@@ -1,6 +1,7 @@
 """Two whole controllers meet every fault of the embedded API server, over HTTP and in virtual time.
 
-Services come and go during the fault, and the pool has exactly one address for each. So a lost address leaves a Service without one.
+Services come and go during the fault, and the pool has exactly one address for each. So a lost address leaves a Service
+without one.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """How long memberlist's own rules take to find a dead member, in a model and in our simulated rings.
 
-One member of an idle ring loses power. Latency is 0.5 ms, without loss, CPU cost or the fast lane. EXPECTED comes from a
-discrete-event model of hashicorp/memberlist's rules (LAN settings; 2000 runs a row, 250 at 200 members).
+One member of an idle ring loses power. Latency is 0.5 ms, without loss, CPU cost or the fast lane. EXPECTED comes from
+a discrete-event model of hashicorp/memberlist's rules (LAN settings; 2000 runs a row, 250 at 200 members).
 """
 
 from typing import NamedTuple

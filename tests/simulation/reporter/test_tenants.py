@@ -112,7 +112,7 @@ ACTS = [each for name, each in vars(Tenant).items() if not name.startswith("_")]
 
 
 def play(seed, acts):
-    """When each Pod and endpoint of the namespace `default` became ready or not, or was published, and the world at the end."""
+    """When each Pod and endpoint in `default` became ready or not, or was published, and the world at the end."""
     rng = random.Random(seed)
     size = rng.choice([2, 3, 3, 5])
     world = World(seed, size, reporters=["n1", "n2"][: rng.randint(1, 2)], dice=Even)

@@ -63,7 +63,10 @@ class Machine:
     hides_pods: bool = False
     """A NetworkPolicy drops the reporters' probes."""
     rejected: frozenset = frozenset()
-    """A firewall on the reporters' nodes refuses the probes of these Pods, and with "" those of the node, even while it is off."""
+    """A firewall on the reporters' nodes refuses the probes of these Pods.
+
+    With "", it refuses those of the node, even while that is off.
+    """
     refuses_asks: bool = False
     """Its speaker answers /members with 403."""
     joined: bool = True

@@ -28,7 +28,10 @@ COUNTED = (
     ipaddress.__file__,
     "<string>",
 )
-"""Built-in functions call the last two for each element: addresses and dataclasses are hashed and compared in Python."""
+"""Built-in functions call the last two for each element.
+
+That is because addresses and dataclasses are hashed and compared in Python.
+"""
 
 RANKING = {"election/order.py digests": 1, "election/relay.py GroupRule.preference": 2}
 """Rendezvous hashing ranks all nodes for an address whose owner changes. These are its lines for each node."""

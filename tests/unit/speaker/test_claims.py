@@ -220,8 +220,8 @@ def test_who_answers_for_an_ipv6_address_does_so_by_ndp() -> None:
         (
             STRANGER._replace(contest=Contest.GIVEN_UP),
             "warning",
-            "02:00:00:00:00:aa, no speaker's MAC, says by ARP that it has 198.18.1.0; this node, which owns it, goes on answering, "
-            "but has announced it in vain and does not any more",
+            "02:00:00:00:00:aa, no speaker's MAC, says by ARP that it has 198.18.1.0; "
+            "this node, which owns it, goes on answering, but has announced it in vain and does not any more",
         ),
         (
             STRANGER._replace(who=Who.OTHER_RING),

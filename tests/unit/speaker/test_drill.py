@@ -42,7 +42,8 @@ def test_the_end_is_that_of_a_crash_and_takes_the_responder_with_it():
         "import subprocess, sys; from speaker.drill import end; from vipring import logs; logs.configure()\n"
         "child = subprocess.Popen(['sleep', '60']); print(child.pid, flush=True); end('one', [0, child.pid])"
     )
-    # It returns only once the child has ended as well, which holds the same output: nothing but a signal ends it in time.
+    # It returns only once the child has ended as well, which holds the same output: nothing but a signal ends it in
+    # time.
     done = subprocess.run(
         [sys.executable, "-c", program],
         capture_output=True,

@@ -1,4 +1,4 @@
-"""The fast lane's metrics count what its core decided: each verdict, veto and doubt is an output of the core as well."""
+"""The fast lane's metrics count what its core decided: each verdict, veto and doubt is also one of its outputs."""
 
 from dataclasses import replace
 

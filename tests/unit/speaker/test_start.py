@@ -151,7 +151,10 @@ async def test_a_speaker_that_starts_asks_what_another_controller_has_overwritte
     decider.set_service(structs.replace(overwritten, metadata=ObjectMeta("web", "default", uid="u1")))
     decider.set_slice(piece("web", "n1"))
     speaker._watches.api_synced.set()
-    message = f'another controller writes 198.18.0.11 into the status of this Service in place of "{VIP}", which stays reserved'
+    message = (
+        "another controller writes 198.18.0.11 into the status of this Service "
+        f'in place of "{VIP}", which stays reserved'
+    )
     event = convert({"involvedObject": {"uid": "u1"}, "message": message}, PastEvent)
     answers: list[Any] = [UnreachableError("no answer"), ([event], "1")]
 

@@ -10,7 +10,8 @@ from speaker.bgp.loading import MODULES, load
 
 def loaded():
     packages = "announcer.bgp.", "announcer.bfd.", "speaker.bgp."
-    return {name for name, module in sys.modules.items() if name.startswith(packages) and not hasattr(module, "__path__")}
+    modules = {name for name, module in sys.modules.items() if not hasattr(module, "__path__")}
+    return {name for name in modules if name.startswith(packages)}
 
 assert "yaml" not in sys.modules
 calls = [lambda: load(calls.append, lambda: print("done"))]

@@ -78,7 +78,7 @@ def test_a_batch_ends_at_five_thousand_endpoints(endpoints, batches):
 
 
 def test_services_on_one_address_fill_a_batch_sooner():
-    """The n-th costs 1 for its endpoint and 2 for each before it, so n of them cost n². 71² is the first above 5,000."""
+    """The n-th costs 1 for its endpoint and 2 for each before it, so n cost n². 71² is the first above 5,000."""
     made = with_services(cluster(), [LAN] * 80)
     made.take(0.0)
     assert len(made.users(LAN)) == 71

@@ -136,5 +136,6 @@ def test_an_address_is_not_spread_if_the_ports_to_exempt_are_not_all_known():
         decider.set_service(slim_service(replace(plain, spec=replace(plain.spec, ports=ports))))
         assert (settled(decider).spread(VIP) is not None) == is_spread
     assert [*spread_notes(decider, WEB)] == [
-        f"{VIP} is not spread: only some of its Services could be, and there are more than {MAX_PORTS} ports in default/rtp"
+        f"{VIP} is not spread: only some of its Services could be, "
+        f"and there are more than {MAX_PORTS} ports in default/rtp"
     ]

@@ -60,12 +60,21 @@ def test_the_lost_segments_of_a_member_leave_with_it():
 @pytest.mark.parametrize(
     ("before", "after", "expected"),
     [
-        ({"n1": A}, {"n1": B}, [{"n1": A | B}, {"n1": B}]),
-        ({"n1": A, "n2": A}, {"n1": NONE, "n2": A | B}, [{"n1": A, "n2": A | B}, {"n1": NONE, "n2": A | B}]),
-        ({"n1": A, "n2": A}, {"n1": NONE, "n2": B}, [{"n1": A, "n2": A | B}, {"n1": NONE, "n2": A | B}, {"n1": NONE, "n2": B}]),
+        pytest.param({"n1": A}, {"n1": B}, [{"n1": A | B}, {"n1": B}], id="one segment for another"),
+        pytest.param(
+            {"n1": A, "n2": A},
+            {"n1": NONE, "n2": A | B},
+            [{"n1": A, "n2": A | B}, {"n1": NONE, "n2": A | B}],
+            id="a loss beside a gain",
+        ),
+        pytest.param(
+            {"n1": A, "n2": A},
+            {"n1": NONE, "n2": B},
+            [{"n1": A, "n2": A | B}, {"n1": NONE, "n2": A | B}, {"n1": NONE, "n2": B}],
+            id="an exchange beside a gain",
+        ),
     ],
-    ids=["one segment for another", "a loss beside a gain", "an exchange beside a gain"],
-)  # fmt: skip
+)
 def test_segments_are_lost_before_any_are_regained(before, after, expected):
     steps, _ = started(before)
     steps.want(after, "memberUpdated")

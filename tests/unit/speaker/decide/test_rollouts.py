@@ -30,14 +30,28 @@ OLD, ROLLOUT = view(ready("old")), view(ending("old"), ready("new"))
 @pytest.mark.parametrize(
     ("before", "now", "counted"),
     [
-        (view(ready("old"), ready("other")), view(ending("old"), ready("other"), ready("new")), view(ending("old"), ready("other"), ending("new"))),
-        (OLD, view(down("old"), ready("new")), view(down("old"), ready("new"))),
-        (view(ending("old")), ROLLOUT, ROLLOUT),
-        (OLD, view(ending("old"), down("old"), ending("other"), ready("new"), down("new")), view(ready("old"), down("old"), ending("other"), ending("new"), down("new"))),
-        (OLD, view(ready("old"), ready(None)), view(ready("old"), ready(None))),
+        pytest.param(
+            view(ready("old"), ready("other")),
+            view(ending("old"), ready("other"), ready("new")),
+            view(ending("old"), ready("other"), ending("new")),
+            id="another Pod is ready",
+        ),
+        pytest.param(
+            OLD,
+            view(down("old"), ready("new")),
+            view(down("old"), ready("new")),
+            id="the old Pod has stopped",
+        ),
+        pytest.param(view(ending("old")), ROLLOUT, ROLLOUT, id="it was terminating before"),
+        pytest.param(
+            OLD,
+            view(ending("old"), down("old"), ending("other"), ready("new"), down("new")),
+            view(ready("old"), down("old"), ending("other"), ending("new"), down("new")),
+            id="beside other Pods",
+        ),
+        pytest.param(OLD, view(ready("old"), ready(None)), view(ready("old"), ready(None)), id="no node"),
     ],
-    ids=["another Pod is ready", "the old Pod has stopped", "it was terminating before", "beside other Pods", "no node"],
-)  # fmt: skip
+)
 def test_a_terminating_pod_stands_in_only_if_it_was_ready_still_serves_and_is_needed(before, now, counted):
     assert EndpointWarmup(2.0, "new").apply(now, before, 0.0) == counted
 

@@ -46,7 +46,10 @@ from tests.unit.speaker.decide.racks import (
 HOSTNAME_ONLY = {"status load_balancer ingress": [LoadBalancerIngress(hostname="web.example")]}
 DUAL = {"spec ip_family_policy": "RequireDualStack"}
 MAINTAINED = {MAINTENANCE_LABEL: "true"}
-NOT_SELECTED = "externalTrafficPolicy is Local, and the advertisement's nodeSelectors select no node of its Pods (its Pods are on n2)"
+NOT_SELECTED = (
+    "externalTrafficPolicy is Local, "
+    "and the advertisement's nodeSelectors select no node of its Pods (its Pods are on n2)"
+)
 NOBODY = "nobody announces 198.18.4.1: "
 
 
@@ -229,7 +232,8 @@ def test_a_second_address_that_is_not_spread_is_named():
 def test_the_service_whose_ports_keep_a_shared_address_from_being_spread_is_named():
     made = serve(cluster(), [LAN], {"past_limits": (Limit.PORTS,)}, name="large")
     assert list(spread_notes(serve(made, [LAN], SPREADING), WEB)) == [
-        "198.18.1.1 is not spread: only some of its Services could be, and there are more than 100 ports in default/large"
+        "198.18.1.1 is not spread: only some of its Services could be, "
+        "and there are more than 100 ports in default/large"
     ]
 
 
@@ -244,5 +248,6 @@ def test_nodes_that_do_not_use_their_floating_next_hop_are_named_whatever_other_
     config = edited(CONFIG, {"peers": (PEER, edited(PEER, {"next_hops": unusable}), FLOATING)})
     made = serve(cluster(config), [LAN, WAN, WAN6], SPREADING, LOCAL, on={"n1": READY, "n2": READY})
     assert list(spread_notes(made, WEB)) == [
-        "198.18.2.1 has no floating next hop on n1, n2: the relay there is off, cannot spread, or has no proven neighbour"
+        "198.18.2.1 has no floating next hop on n1, n2: "
+        "the relay there is off, cannot spread, or has no proven neighbour"
     ]

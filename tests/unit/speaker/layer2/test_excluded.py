@@ -17,7 +17,10 @@ def test_the_list_is_read_and_yaml_stays_out_of_the_process(text, found, tmp_pat
     file = tmp_path / "excludel2.yaml"
     if text is not None:
         file.write_text(text)
-    program = "import sys, speaker.layer2.excluded as e; print(e.excluded_interfaces(sys.argv[1]), 'yaml' in sys.modules)"
+    program = (
+        "import sys, speaker.layer2.excluded as e; "
+        "print(e.excluded_interfaces(sys.argv[1]), 'yaml' in sys.modules)"
+    )
     assert subprocess.check_output([sys.executable, "-c", program, file], text=True) == f"{found} False\n"
 
 

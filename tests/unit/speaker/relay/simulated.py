@@ -1,4 +1,7 @@
-"""A cluster under a virtual clock: each speaker has a real Decider and RelayCore, and each kernel a model of the rules."""
+"""A cluster under a virtual clock.
+
+Each speaker has a real Decider and RelayCore, and each kernel a model of the rules.
+"""
 
 import random
 from collections import Counter

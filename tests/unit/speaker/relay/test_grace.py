@@ -1,4 +1,4 @@
-"""A silent node's open flows are spared for a grace period, and each node knows the way back to where a search began."""
+"""A silent node's open flows are spared for a grace period, and each node knows the way back to a search's start."""
 
 import pytest
 

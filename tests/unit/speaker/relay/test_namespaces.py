@@ -1,4 +1,7 @@
-"""Each namespace has its own verdicts and its own share of the budgets. tests/property/test_relay_tenants.py guards the kind."""
+"""Each namespace has its own verdicts and its own share of the budgets.
+
+tests/property/test_relay_tenants.py tries the same at random.
+"""
 
 from ipaddress import ip_address
 

@@ -1,4 +1,7 @@
-"""What the relay's core does about another node, and when: the transitions of docs/internals/relay.md, seen from outside."""
+"""What the relay's core does about another node, and when.
+
+These are the transitions of docs/internals/relay.md, seen from outside.
+"""
 
 from ipaddress import ip_address
 

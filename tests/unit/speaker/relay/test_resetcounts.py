@@ -1,4 +1,4 @@
-"""Every connection that a speaker ends is counted once: in the metric, and in the summary for the log and the journal."""
+"""Every connection that a speaker ends is counted once: in the metric, and in the summary for log and journal."""
 
 import pytest
 

@@ -1,4 +1,7 @@
-"""Which connections to a dead node are reset, and when. tests/lab/support/relay/reset_cases.py shows what the commands do."""
+"""Which connections to a dead node are reset, and when.
+
+tests/lab/support/relay/reset_cases.py shows what the commands do.
+"""
 
 import random
 from itertools import pairwise

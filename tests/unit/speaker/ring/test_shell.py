@@ -366,7 +366,7 @@ async def test_who_died_is_asked_after_until_its_node_is_gone(port: int, rng: ra
 
 @pytest.mark.system
 async def test_who_says_goodbye_joins_nobody_any_more(port: int, rng: random.Random) -> None:
-    """A known speaker that is missing is joined again and again; a speaker that leaves was once brought back by that."""
+    """A known speaker that is missing is joined again and again, which must not bring back one that leaves."""
     stage = Stage(port, rng)
     stage.peers.set_pod(pod("speaker-2", "n2", PEER))
     stage.peers.set_pod(pod("speaker-3", "n3", THIRD))
