@@ -16,6 +16,7 @@ from cluster.text import few
 from election.model import Reason
 from speaker.decide.advertisements import matching
 from speaker.decide.queries import DecisionState
+from speaker.decide.readonly import DecisionView
 
 _OF_NODES: Final = {
     Reason.NO_MATCHING_ADVERTISEMENT: Announcement.NO_NODE_SELECTED,
@@ -41,7 +42,7 @@ class Obstacle(NamedTuple):
     advice: Advice
 
 
-def advice_about(decider: DecisionState, remedy: Remedy, key: str, address: Address) -> Advice:
+def advice_about(decider: DecisionState | DecisionView, remedy: Remedy, key: str, address: Address) -> Advice:
     """Return a remedy with the names of a Service, of its address's pool, and of the configuration."""
     pool = decider.pool_of(address)
     return Advice(
