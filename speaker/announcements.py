@@ -87,16 +87,19 @@ class Announcements:
         if self._silent(address):
             return []
         self._interfaces.setdefault(address, set()).add(interface)
-        return [
-            notice for offer in self._offers.get(address, {}).values() for notice in self._announce(offer)
-        ]
+        notices: list[Notice] = []
+        for offer in self._offers.get(address, {}).values():
+            notices += self._announce(offer)
+        return notices
 
     def left(self, address: Address, interface: str) -> list[Notice]:
         """The address is no longer announced on one interface."""
         interfaces = self._interfaces.get(address, set())
         self.on_change()
         interfaces.discard(interface)
-        return [] if interfaces else self.silenced(address)
+        if interfaces:
+            return []
+        return self.silenced(address)
 
     def silenced(self, address: Address) -> list[Notice]:
         """The address is no longer announced on any interface."""
@@ -105,7 +108,9 @@ class Announcements:
 
     def claim_changed(self, address: Address) -> list[Notice]:
         """Mark the address as withdrawn if this node must no longer answer ARP or NDP for it. Return the notices."""
-        return self.silenced(address) if self._silent(address) else []
+        if not self._silent(address):
+            return []
+        return self.silenced(address)
 
     def interfaces_changed(self, names: Collection[str], reason: str = "interfaceDown") -> list[Notice]:
         """Set the interfaces in use, and mark the addresses that are announced on none of them as withdrawn."""

@@ -79,7 +79,7 @@ class Liveness:
         """
         self._unproven = 0 if link_proven else self._unproven + 1
 
-    def to_probe(self, members: MemberTable, now: float) -> MemberView | None:
+    def take_probe_target(self, members: MemberTable, now: float) -> MemberView | None:
         """Return a dead member to probe by ARP or NDP. The aim is to test the gateway, which is probed along with it.
 
         Return None if no member is dead, if another member is alive, or if the last probe was too recent.

@@ -204,7 +204,9 @@ class Speaker:
         )
         self._gate = StartGate(relaying)
         reach = Reachability(ring.port if ring is not None else DEFAULT_RING_PORT)
-        keeper = self._keeper(ring, decider, pods, reach) if ring is not None else None
+        keeper = None
+        if ring is not None:
+            keeper = self._create_keeper(ring, decider, pods, reach)
         self._ring = keeper
         self._ticker = Ticker(self._renew, keeper.tick_near if keeper is not None else lambda at, _: at)
         self.state: SpeakerState = SpeakerState(
@@ -410,7 +412,7 @@ class Speaker:
     def _client(self) -> ApiClient:
         return ApiClient(process_access(self._options.kubeconfig, os.environ))
 
-    def _keeper(
+    def _create_keeper(
         self, options: RingOptions, decider: Decider, pods: SpeakerPods, reach: Reachability
     ) -> RingKeeper:
         return RingKeeper(

@@ -48,14 +48,14 @@ class MembersPage:
         """Return the JSON body of /members. Wait up to WAIT_S while its revision equals the parameter `after`."""
         with anyio.move_on_after(WAIT_S):
             while True:
-                found, _ = self._document()
+                found, _ = self._refresh_document()
                 if found.revision != params.get("after"):
                     break
                 with anyio.move_on_after(PROBE_AGAIN_S if found.dead and len(found.alive) == 1 else None):
                     await self._changed.wait()
-        return self._document()[1]
+        return self._refresh_document()[1]
 
-    def _document(self) -> tuple[Members, bytes]:
+    def _refresh_document(self) -> tuple[Members, bytes]:
         """Return the /members document and its JSON, cached until a membership event or a probe result arrives.
 
         The cache also expires after PROBE_GAP_S. On a cache miss, a speaker that is the last live member probes its
@@ -63,7 +63,8 @@ class MembersPage:
         """
         now = time.monotonic()
         if self._kept is None or now >= self._kept_until:
-            if (view := self._liveness.to_probe(self._table, now)) is not None:
+            view = self._liveness.take_probe_target(self._table, now)
+            if view is not None:
                 self._probe(view)
             found = self._liveness.document(self._table)
             self._kept = (found, msgspec.json.encode(found))

@@ -217,7 +217,10 @@ class RingEventHandler:
         peers = self._state.peers
         reach = self._state.reach
         due = self.ring is not None and not self.leaving and reach.is_due(now)
-        if due and (found := reach.report(peers.running(reach.failed()), now)) is not None:
+        if not due:
+            return
+        found = reach.take_report(peers.running(reach.failed()), now)
+        if found is not None:
             self._write(unreachable_line(found, lambda at: peers.node_at(at) or at))
 
     def _yield_blocked(self, now: float) -> None:
@@ -241,7 +244,8 @@ class RingEventHandler:
             return
         # Recheck which speakers are missing: Kubernetes may have marked their nodes as unreachable meanwhile.
         self._note_missing(now)
-        if self._reminders.take(now):
+        reminder_due = self._reminders.take(now)
+        if reminder_due:
             for advertiser in self._state.advertisers():
                 advertiser.reannounce()
 

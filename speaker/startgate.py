@@ -44,7 +44,10 @@ class StartGate:
         if self._held or not (self._gave_up or self._prepared()):
             self._held.append(decisions)
         takers = (each for each in announcers if not self._held or each is self._relay)
-        return [output for each in takers for output in each.decided(decisions)]
+        outputs: list[Output] = []
+        for announcer in takers:
+            outputs += announcer.decided(decisions)
+        return outputs
 
     def try_open(self, announcers: Sequence[Announcer], now: float) -> list[Output]:
         """Deliver the queued decisions once the relay is ready, or MAX_WAIT_S has run out.
@@ -62,7 +65,11 @@ class StartGate:
         self._held = []
         self._until = None
         waiting = [each for each in announcers if each is not self._relay]
-        return [output for decisions in held for each in waiting for output in each.decided(decisions)]
+        outputs: list[Output] = []
+        for decisions in held:
+            for announcer in waiting:
+                outputs += announcer.decided(decisions)
+        return outputs
 
     def _prepared(self) -> bool:
         return self._relay.is_prepared() and not self._relay.is_blocked()

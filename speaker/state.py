@@ -166,7 +166,8 @@ class SpeakerState:
         """
         self.on_config()
         loaded = self.decider.config is not None
-        if (config := self.gate.take(found, self._conflict, loaded=loaded)) is not None:
+        config = self.gate.take(found, self._conflict, loaded=loaded)
+        if config is not None:
             self.partial_config = False
         elif isinstance(found, Refusal) and found.rest is not None and (self.partial_config or not loaded):
             self.partial_config = True
@@ -183,7 +184,9 @@ class SpeakerState:
         if config is None or refusal is None or (orphan := refusal.orphan) is None:
             return None
         used = self.decider.users(orphan) or orphan in self.on_wire()
-        return None if used and not self.decider.replaced(orphan, config) else self.take_config(config)
+        if used and not self.decider.replaced(orphan, config):
+            return None
+        return self.take_config(config)
 
     def _conflict(self, config: Config) -> Refusal | None:
         """Return a refusal if a ConfigMap configuration has no pool for an address in use, else None.
@@ -371,7 +374,7 @@ class StatusPage:
     def fill(self) -> Iterator[None]:
         """Collect the status of each address. Yield after each one, so that the caller can let other tasks run."""
         if self._view == TABLE:
-            yield from self._table()
+            yield from self._read_table()
         yield from self._read_shares()
         state = self._state
         decider = self._state.decider
@@ -402,7 +405,7 @@ class StatusPage:
         yield from (replace(gap, addresses=tuple(found)) for gap, found in self._unprotected.items())
         yield from self._gaps.of_routes(document.routed_versions or ())
 
-    def _table(self) -> Iterator[None]:
+    def _read_table(self) -> Iterator[None]:
         decider = self._state.decider
         known: Alike = {}
         for address in sorted({*decider.in_use(), *decider.addresses()}, key=by_number):

@@ -681,6 +681,9 @@ def address_status(
     elected = decider.is_elected(address)
     routed = decider.goes_everywhere(address)
     nodes = decider.announcing(address, known) if routed else frozenset()
+    node_set = None
+    if len(nodes) > RANKED:
+        node_set = node_sets.setdefault(nodes, len(node_sets))
     return AddressStatus(
         address=str(address),
         services=decider.users(address),
@@ -691,7 +694,7 @@ def address_status(
         routed=routed,
         nodes=tuple(heapq.nsmallest(RANKED, nodes)),
         node_count=len(nodes),
-        node_set=node_sets.setdefault(nodes, len(node_sets)) if len(nodes) > RANKED else None,
+        node_set=node_set,
     )
 
 

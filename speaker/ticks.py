@@ -37,7 +37,8 @@ class TickSchedule:
     """
 
     def __init__(self) -> None:
-        self._busy_until = self._tick_at = float("-inf")
+        self._busy_until = float("-inf")
+        self._tick_at = float("-inf")
 
     def changed(self, now: float) -> None:
         """Run the periodic work at short intervals for the next BUSY_S, so that a change's timers fire on time."""

@@ -238,7 +238,8 @@ class KubernetesWatches:
         if isinstance(change, Deleted):
             decider.remove_slice(change.obj)
         else:
-            decider.set_slice(change.obj, old := change.old)
+            old = change.old
+            decider.set_slice(change.obj, old)
         for key in {change.obj.service_key, old and old.service_key}:
             if key and decider.needs_slices(key):
                 slices.list_again(key)
@@ -263,7 +264,8 @@ class KubernetesWatches:
         elif _differs(change):
             self._state.peers.set_pod(change.obj)
             self.own_pod.set_pod(change.obj)
-            if (value := self._drill.wanted(change.obj)) is not None:
+            value = self._drill.read_request(change.obj)
+            if value is not None:
                 end(value, [each.pid for each in self._state.responders])
             self._on_pods()
 
@@ -280,7 +282,8 @@ class KubernetesWatches:
             self.resources_came.set()
         # At startup, a missing configuration is logged only after all initial lists are complete.
         if reading.found != MISSING or "configmaps" in state.synced:
-            if (config := state.take_config(reading.found)) is not None:
+            config = state.take_config(reading.found)
+            if config is not None:
                 self._accept(config)
             elif state.config_error is None:
                 self._no_config()
@@ -296,7 +299,8 @@ class KubernetesWatches:
         no pool for an address is accepted once that address is no longer in use.
         """
         self._follow_grace()
-        if (config := self._state.retry_config()) is not None:
+        config = self._state.retry_config()
+        if config is not None:
             self._accept(config)
 
     def _accept(self, config: Config) -> None:
@@ -309,9 +313,8 @@ class KubernetesWatches:
 
     def _follow_grace(self) -> None:
         waited = bool(self._grace.kept)
-        if (
-            config := self._grace.handle_timer(time.monotonic(), listed=self._state.api_synced())
-        ) is not None:
+        config = self._grace.handle_timer(time.monotonic(), listed=self._state.api_synced())
+        if config is not None:
             self._announce_by(config)
             if not waited:
                 self._log_waiting()

@@ -115,7 +115,7 @@ class Bgp(Announcer, Advertiser):
         # If an aggregate prefix that covers an address is already advertised, no new route is sent for the address. So
         # record it as announced here.
         for address in here:
-            notices += self._known(address)
+            notices += self._record_advertised(address)
         self._update(changed)
         self._peers_due |= decisions.peers_changed
         return notices + self._reconcile_peers()
@@ -166,7 +166,9 @@ class Bgp(Announcer, Advertiser):
         self._labels = labels
         self._hops = hops
         ended = self._routers.reconcile(peers, labels)
-        return self.announced.interfaces_changed(self._routers.up(), "peerRemoved") if ended else []
+        if not ended:
+            return []
+        return self.announced.interfaces_changed(self._routers.up(), "peerRemoved")
 
     def _announces(self, address: Address) -> bool:
         return any(offer.protocol == BGP for offer in self._decider.offers(address))
@@ -210,12 +212,11 @@ class Bgp(Announcer, Advertiser):
     def _hop(self, peer: Peer) -> Address | None:
         return self._decider.next_hop(self._node, peer)
 
-    def _known(self, address: Address) -> list[Notice]:
-        return [
-            notice
-            for name in self._advertised_to(address)
-            for notice in self.announced.reported(address, name)
-        ]
+    def _record_advertised(self, address: Address) -> list[Notice]:
+        notices: list[Notice] = []
+        for name in self._advertised_to(address):
+            notices += self.announced.reported(address, name)
+        return notices
 
     def _advertised_to(self, address: Address) -> list[str]:
         prefixes = self._routes.prefixes(address)

@@ -81,7 +81,7 @@ class PeerSession:
             on_news=self._heard,
         )
 
-    def takes(self, config: Peer) -> bool:
+    def try_reconfigure(self, config: Peer) -> bool:
         """Apply a new peer configuration to the running session. Returns False if it requires a new session."""
         if session_settings(config) != session_settings(self.config) or ends_bfd(self.config, config):
             return False

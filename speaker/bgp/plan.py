@@ -110,7 +110,7 @@ def planned_bgp(decider: DecisionState, down: Container[NodeSession] = ()) -> Bg
 
 
 def reset_by(old: Peer, new: Peer) -> list[str]:
-    """Return the changed `Peer` fields that make a speaker restart the session. Mirrors `PeerSession.takes`."""
+    """Return the changed `Peer` fields that restart a session. Mirrors `PeerSession.try_reconfigure`."""
     one, other = session_settings(old), session_settings(new)
     changed = [each.name for each in fields(Peer) if getattr(one, each.name) != getattr(other, each.name)]
     return [*changed, "bfd"] if ends_bfd(old, new) else changed
@@ -118,11 +118,9 @@ def reset_by(old: Peer, new: Peer) -> list[str]:
 
 def _names(peers: Collection[Peer]) -> dict[str, str]:
     """Map each peer's `key_of` to a display name: its address or interface, plus port and VRF if that is ambiguous."""
-    hosts = Counter(peer.peer_address or peer.interface for peer in peers)
-    return {
-        key_of(peer): str(host) if hosts[host := peer.peer_address or peer.interface] == 1 else key_of(peer)
-        for peer in peers
-    }
+    hosts = [(key_of(peer), peer.peer_address or peer.interface) for peer in peers]
+    counts = Counter(host for _, host in hosts)
+    return {key: str(host) if counts[host] == 1 else key for key, host in hosts}
 
 
 class _Sent(NamedTuple):
@@ -198,12 +196,10 @@ class _Planner:
         self.routed: set[Address] = set()
         selecting = SelectorIndex((each, each.node_selectors) for each in self._advertisements)
         kinds: dict[object, str] = {}
-        alike = {
-            node: kinds.setdefault(
-                tuple(selecting.selecting(decider.node_object(node).metadata.labels)), node
-            )
-            for node in self._blocks
-        }
+        alike: dict[str, str] = {}
+        for node in self._blocks:
+            kind = tuple(selecting.selecting(decider.node_object(node).metadata.labels))
+            alike[node] = kinds.setdefault(kind, node)
         addresses = sorted(filter(decider.goes_everywhere, decider.in_use()), key=by_number)
         widest = {
             version: bits - min((each.length(version) for each in self._advertisements), default=bits)

@@ -93,7 +93,8 @@ class PeerSessions:
         ended = bool(gone)
         for name, peer in wanted.items():
             router = self.by_name.get(name)
-            if router is None or not router.takes(peer):
+            reconfigured = router is not None and router.try_reconfigure(peer)
+            if router is None or not reconfigured:
                 if router is not None:
                     router.stop(cease(Cease.CONFIGURATION_CHANGED))
                     ended = True

@@ -35,7 +35,10 @@ class Routes:
         before = self._prefixes.get(address, ())
         if found == before and local == (address in self._local):
             return set()
-        (self._local.add if local and found else self._local.discard)(address)
+        if local and found:
+            self._local.add(address)
+        else:
+            self._local.discard(address)
         for prefix, _ in before:
             under = self._addresses.get(prefix, {})
             under.pop(address, None)
@@ -56,7 +59,10 @@ class Routes:
         """
         if leaving == (address in self._leaving):
             return set()
-        (self._leaving.add if leaving else self._leaving.discard)(address)
+        if leaving:
+            self._leaving.add(address)
+        else:
+            self._leaving.discard(address)
         return set(self.prefixes(address))
 
     def addresses(self) -> AbstractSet[Address]:

@@ -66,7 +66,7 @@ class SessionScraper:
         self.silent: list[str] = []
         self._without_metrics: set[str] = set()
 
-    async def first(
+    async def scrape_until(
         self, hosts: Mapping[str, str], wanted: Callable[[OtherSession], object]
     ) -> OtherSession | None:
         """Scrape the nodes' speakers, and return the first session that `wanted` accepts, or None.

@@ -77,7 +77,8 @@ class StartupCheck(ReadinessCheck):
     @override
     def why_not_ready(self) -> NotReady | None:
         """Return why BGP keeps this speaker unready, or None once the check has passed."""
-        if self._passed or self._met():
+        self._pass_if_met()
+        if self._passed:
             return None
         code = Unready.ROUTES_MISSING if self._state.config_error else Unready.NO_SESSION
         return NotReady(code, self._expected().lack(self._missed))
@@ -85,18 +86,20 @@ class StartupCheck(ReadinessCheck):
     async def run(self, scraper: SessionScraper) -> None:
         """Wait until this speaker has enough BGP sessions, or no other speaker has one that it lacks."""
         state = self._state
-        while not self._passed and (state.why_not_ready() is not None or state.decider.pending):  # noqa: ASYNC110 - no single event signals this condition
+        # No single event signals this condition.
+        while not self._passed and (state.why_not_ready() is not None or state.decider.pending):  # noqa: ASYNC110
             await anyio.sleep(POLL_S)
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._ask_others, scraper)
-            while not self._passed and not self._met():  # noqa: ASYNC110 - the condition also depends on time
+            self._pass_if_met()
+            while not self._passed:
                 await anyio.sleep(POLL_S)
+                self._pass_if_met()
             tasks.cancel_scope.cancel()
 
-    def _met(self) -> bool:
-        if self._state.why_not_ready() is None and self._expected().met:
+    def _pass_if_met(self) -> None:
+        if not self._passed and self._state.why_not_ready() is None and self._expected().met:
             self._passed = True
-        return self._passed
 
     def _expected(self) -> Expectation:
         own = own_sessions(self._routers(), time.monotonic())
@@ -109,7 +112,10 @@ class StartupCheck(ReadinessCheck):
         quickly. A speaker that does not respond to the first scrape is tried again before it is ignored.
         """
         rounds = 0
-        while await self._others_have_more(scraper) or (scraper.silent and not rounds):
+        while True:
+            others_have_more = await self._compare_with_others(scraper)
+            if not others_have_more and (rounds or not scraper.silent):
+                break
             rounds += 1
             if rounds == 2:
                 log.warning("readinessWaitsForBgp", error=self._expected().lack(self._missed))
@@ -118,8 +124,8 @@ class StartupCheck(ReadinessCheck):
             log.warning("otherSessionsUnknown", nodes=few(scraper.silent), port=scraper.port)
         self._passed = True
 
-    async def _others_have_more(self, scraper: SessionScraper) -> bool:
-        """Whether another speaker has a BGP session or route that this one lacks.
+    async def _compare_with_others(self, scraper: SessionScraper) -> bool:
+        """Scrape the other speakers, and return whether one has a BGP session or route that this one lacks.
 
         The speaker on which an earlier call found such a session or route is scraped first. If its Pod is running but
         does not respond, the result stays True.
@@ -130,7 +136,9 @@ class StartupCheck(ReadinessCheck):
         nodes = expected.nodes_to_ask(filter(None, map(pods.node_at, pods.running())))
         for asked in ([node for node in nodes if node == self._node_ahead], nodes):
             hosts = {node: decider.node_object(node).host_ip for node in asked}
-            if (found := await scraper.first(hosts, expected.missed)) is not None:
-                self._node_ahead, self._missed = found.node, expected.missed(found)
+            found = await scraper.scrape_until(hosts, expected.missed)
+            if found is not None:
+                self._node_ahead = found.node
+                self._missed = expected.missed(found)
                 return True
         return self._node_ahead in scraper.silent

@@ -40,7 +40,7 @@ class ProxyProbe:
         """The IP version of the ClusterIP. None if no SYN can be sent, as outside a Pod."""
         return version_of(self._syn.address) if self._syn is not None else None
 
-    def accepted(self, now: float) -> bool:
+    def probe(self, now: float) -> bool:
         """Return whether the ClusterIP has accepted a SYN probe. If not, send the next probe when it is due."""
         if self._syn is None:
             return False

@@ -133,9 +133,11 @@ class BootKeeper:
         self._read = needs_members
         if wait.awaits_proxy and (self._has_kube_proxy() or self._proxy.version is None):
             wait.proxy_works()
-        if (wait.awaits_proxy or (loss.probing and can_probe)) and self._proxy.accepted(now):
-            wait.proxy_works()
-            loss.proxy_works()
+        if wait.awaits_proxy or (loss.probing and can_probe):
+            accepted = self._proxy.probe(now)
+            if accepted:
+                wait.proxy_works()
+                loss.proxy_works()
         if not wait.expired:
             self._update_wait(now)
         loss.update(now, starting=wait.lacks_proxy, others=self._others)

@@ -83,7 +83,9 @@ class BootWait:
         if self._pods is not None and self._pods.works(now):
             self._suspects = self._pods.suspects()
             self._pods = None
-        lacks_pods = self._pods is not None and configured and self._check(self._pods, now)
+        lacks_pods = False
+        if self._pods is not None and configured:
+            lacks_pods = self._probe_pods(self._pods, now)
         if self._old_pods is not None and configured:
             self._check_own(self._old_pods, now)
         self.unproven = lacks_pods or (configured and (self.awaits_proxy or self._old_pods is not None))
@@ -142,7 +144,7 @@ class BootWait:
         if pods.are_gone(now):
             self._old_pods = None
 
-    def _check(self, pods: PodNetwork, now: float) -> bool:
+    def _probe_pods(self, pods: PodNetwork, now: float) -> bool:
         """Queue the probes that are due, and return whether the Pod network must be treated as unverified."""
         if now >= pods.round_at and (found := self._targets()) is not None:
             self._outputs += pods.probe(found, now)

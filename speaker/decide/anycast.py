@@ -43,7 +43,7 @@ class AnycastAddresses:
         """The addresses that no node may announce now, although one did before."""
         return self.nobodys & self._known
 
-    def users(self, address: Address, services: Collection[ServiceView]) -> list[str]:
+    def evaluate(self, address: Address, services: Collection[ServiceView]) -> list[str]:
         """Re-evaluate an anycast address, and return the keys of the `services` for which this node announces it."""
         answers = {each.key: announces(self._election, each, address)(self._node) for each in services}
         found = [key for key, answer in answers.items() if answer.refusal is None]
@@ -72,7 +72,8 @@ class AnycastAddresses:
         self._note_announcer(address, None)
 
     def _note_announcer(self, address: Address, node: str | None) -> None:
-        if (before := self._announcer.pop(address, None)) is not None:
+        before = self._announcer.pop(address, None)
+        if before is not None:
             self._left_to[before].remove(address)
             if not self._left_to[before]:
                 del self._left_to[before]

@@ -124,7 +124,8 @@ class Decider(DecisionState):
 
     def remove_service(self, key: str) -> None:
         """A Service was deleted."""
-        if self.services.pop(key, None) is not None:
+        if key in self.services:
+            del self.services[key]
             self._dirty[key] = "serviceDeleted"
             self._reborn.add(key)
 
@@ -140,7 +141,10 @@ class Decider(DecisionState):
     def remove_slice(self, piece: EndpointSlice) -> None:
         """An EndpointSlice was deleted."""
         key = piece.service_key
-        if key is None or key not in self._endpoints or not self._endpoints[key].remove(piece.metadata.name):
+        if key is None or key not in self._endpoints:
+            return
+        removed = self._endpoints[key].remove(piece.metadata.name)
+        if not removed:
             return
         if not self._endpoints[key].size:
             del self._endpoints[key]
@@ -248,12 +252,15 @@ class Decider(DecisionState):
         if live is None:
             self._members = None
             self._steps.ring_off(cause)
-        elif self._steps.want(live, cause):
+            return
+        removes_member = self._steps.want(live, cause)
+        if removes_member:
             self._stop_waiting(self.warmup.pending_checks())
 
     def set_member(self, name: str, lost: frozenset[Network] | None, cause: str) -> None:
         """Add or update one ring member, with the prefixes in which it may own no address. None removes it."""
-        if self._steps.want_one(name, lost, cause):
+        removes_member = self._steps.want_one(name, lost, cause)
+        if removes_member:
             self._stop_waiting(self.warmup.pending_checks())
 
     def leave_to(self, nodes: frozenset[str]) -> None:
@@ -312,8 +319,12 @@ class Decider(DecisionState):
         touched = list(self._before)
         before = self._offered(touched)
         there = self._there(touched)
-        changes = tuple(change for address in touched if (change := self._change(address, now)) is not None)
-        self._stop_waiting(key for each in changes for key in each.services)
+        changes = []
+        for address in touched:
+            change = self._record_owner(address, now)
+            if change is not None:
+                changes.append(change)
+        self._stop_waiting(key for change in changes for key in change.services)
         for address in touched:
             self._offer(address)
         after = self._offered(touched)
@@ -327,7 +338,7 @@ class Decider(DecisionState):
         self._before.clear()
         self._causes.clear()
         return Decisions(
-            owner_changes=changes,
+            owner_changes=tuple(changes),
             table=self.table if moved else None,
             offered=tuple(sorted(after - before, key=lambda offer: (offer.service, by_number(offer.ip)))),
             withdrawn=withdrawn,
@@ -377,7 +388,8 @@ class Decider(DecisionState):
         for key in list(islice(self._dirty, min(most, SERVICES_A_BATCH))):
             self._resolve(key, self._dirty.pop(key))
             evaluated.append(key)
-            if (work := work + self._work_of(key)) >= MAX_ENDPOINTS:
+            work += self._work_of(key)
+            if work >= MAX_ENDPOINTS:
                 break
         holders, rerouted = self._relayed.settle()
         self._moved(holders, "nextHopsChanged")
@@ -401,9 +413,8 @@ class Decider(DecisionState):
         if self.config is not None and self.config.peers:
             self._queue_anycast(None, "nodeChanged")
         pools = self.config.pools if self.config is not None and self.node in relabelled else ()
-        if self._advertising.nodes_changed(relabelled) or any(
-            each.node_selectors for pool in pools for each in pool.advertisements
-        ):
+        selection_changed = self._advertising.nodes_changed(relabelled)
+        if selection_changed or any(each.node_selectors for pool in pools for each in pool.advertisements):
             for key in self._views:
                 self._dirty.setdefault(key, "nodeChanged")
 
@@ -436,7 +447,7 @@ class Decider(DecisionState):
 
     def _resolve(self, key: str, cause: str) -> None:
         old = self._views.get(key)
-        view = self._view(key)
+        view = self._build_view(key)
         relayed = view.addresses if view is not None and view.spread and view.local else ()
         self._relayed.set_service(
             key, {each.version for each in relayed if self._announced_by(each, key) & ANYCAST}
@@ -485,7 +496,7 @@ class Decider(DecisionState):
             self._narrowed(dataclasses.replace(view, addresses=elected), elected[0], LAYER2)
         )
 
-    def _view(self, key: str) -> ServiceView | None:
+    def _build_view(self, key: str) -> ServiceView | None:
         """Build the election's view of a Service, with only its advertised addresses. None if it has none."""
         service = self.services.get(key)
         reborn = key in self._reborn
@@ -494,7 +505,7 @@ class Decider(DecisionState):
             return None
         recalled = self._recalled.pop(service.metadata.uid, ())
         before = () if reborn else self.announced_for(key)
-        addresses = self._last.addresses(
+        addresses = self._last.resolve(
             service,
             before or recalled,
             lambda address: self.pool_of(address) is not None,
@@ -514,7 +525,7 @@ class Decider(DecisionState):
         routed = any(self._announced_by(address, view.key) & ANYCAST for address in announced)
         return self.warmup.apply(view, self._views.get(key), self._now, routed=routed)
 
-    def _change(self, address: Address, now: float) -> OwnerChange | None:
+    def _record_owner(self, address: Address, now: float) -> OwnerChange | None:
         previous = self._before[address]
         owner = self.election.owner(address)
         elected = self.is_elected(address)
@@ -568,7 +579,7 @@ class Decider(DecisionState):
         if protocol not in ANYCAST:
             return self._users.get(address, ()) if applies and self._owners.get(address) == self.node else ()
         if applies and self.goes_everywhere(address):
-            return self._anycast.users(address, self._services_of(address))
+            return self._anycast.evaluate(address, self._services_of(address))
         self._anycast.forget(address)
         return ()
 

@@ -26,7 +26,8 @@ class _Tally:
         self.kinds.update(map(kind_of, short.endpoints or ()))
 
     def remove(self, name: str) -> None:
-        self.kinds -= Counter(map(kind_of, self._slices.pop(name).endpoints or ()))
+        piece = self._slices.pop(name)
+        self.kinds -= Counter(map(kind_of, piece.endpoints or ()))
 
 
 class ServiceEndpoints:
@@ -72,7 +73,8 @@ class ServiceEndpoints:
 
     def remove(self, name: str) -> bool:
         """Remove a slice. Returns whether it was there."""
-        if (piece := self._slices.pop(name, None)) is None:
+        piece = self._slices.pop(name, None)
+        if piece is None:
             return False
         self.size -= piece.size
         self._folded -= piece.folded is not None

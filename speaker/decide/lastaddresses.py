@@ -29,7 +29,7 @@ class LastAddresses:
         """Return the pool addresses that a Service keeps although another controller has overwritten its status."""
         return self._kept.get(key, ())
 
-    def addresses(
+    def resolve(
         self,
         service: Service,
         before: tuple[Address, ...],
@@ -84,13 +84,12 @@ def overwritten(services: Iterable[Service], in_pool: Callable[[Address], bool],
 
     The address can then be recovered only from an Event.
     """
-    return any(
-        is_announceable(service, lb_class)
-        and RESERVED not in service.metadata.annotations
-        and bool(shown := addresses_of(service))
-        and not any(map(in_pool, shown))
+    unrecorded = (
+        addresses_of(service)
         for service in services
+        if is_announceable(service, lb_class) and RESERVED not in service.metadata.annotations
     )
+    return any(shown and not any(map(in_pool, shown)) for shown in unrecorded)
 
 
 def may_share(one: Service, other: Service) -> bool:

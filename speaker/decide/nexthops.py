@@ -186,14 +186,23 @@ class RelayedRoutes:
                 self._reports[name] = report
             else:
                 del self._reports[name]
-            (self._unreported.add if present and report is None else self._unreported.discard)(name)
+            if present and report is None:
+                self._unreported.add(name)
+            else:
+                self._unreported.discard(name)
             for version, names in self._without_relay.items():
-                (names.add if present and not relays(reports, name, version) else names.discard)(name)
+                if present and not relays(reports, name, version):
+                    names.add(name)
+                else:
+                    names.discard(name)
 
     def set_service(self, key: str, versions: Collection[int]) -> None:
         """Set the IP versions in which a Service's BGP routes depend on the relay. Empty removes the Service."""
         for version, keys in self._services.items():
-            (keys.add if version in versions else keys.discard)(key)
+            if version in versions:
+                keys.add(key)
+            else:
+                keys.discard(key)
 
     def settle(self) -> tuple[set[Address], list[str]]:
         """Re-elect the owners of the floating next hops from the members' relay states.

@@ -437,7 +437,10 @@ class DecisionState:
         view = self.election.node(name)
         allowed = view is not None and node_refusal(view, self.election.order, anycast=False) is None
         usable = allowed and not self._nodes[name].spec.unschedulable
-        (self._usable_nodes.add if usable else self._usable_nodes.discard)(name)
+        if usable:
+            self._usable_nodes.add(name)
+        else:
+            self._usable_nodes.discard(name)
         old, new = (each.addresses if each is not None else frozenset() for each in (before, view))
         for address in old ^ new:
             self._node_addresses = None

@@ -81,7 +81,8 @@ class RelayReporter:
         """Build this node's relay report from its `segments` and the members' `reports`. `now` is monotonic seconds."""
         works: dict[int, bool] = {}
         unproven: set[str] = set()
-        if self._inputs != (inputs := (list(segments), self.proven)):
+        inputs = (list(segments), self.proven)
+        if self._inputs != inputs:
             self._unreached = [(each.version, self._unreached_on(each)) for each in inputs[0]]
         self._inputs = inputs
         for version, others in self._unreached:

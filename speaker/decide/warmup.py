@@ -107,7 +107,8 @@ class EndpointWarmup:
 
     def answered(self, key: str, *, lags: bool) -> None:
         """Record a health check's result. `lags`: kube-proxy has not programmed the Service's new endpoint yet."""
-        if self._lags.pop(key, None) is not None and lags:
+        was_asked = self._lags.pop(key, None) is not None
+        if was_asked and lags:
             self._lags[key] = True
 
     @property
@@ -128,7 +129,14 @@ class EndpointWarmup:
         Call it when the nodes that announce their addresses in the meantime may have failed. Return the keys of the
         Services that were waiting.
         """
-        return [key for key in keys if self._lags.get(key) and self._lags.pop(key)] if self._lags else []
+        if not self._lags:
+            return []
+        stopped = []
+        for key in keys:
+            if self._lags.get(key):
+                del self._lags[key]
+                stopped.append(key)
+        return stopped
 
     def forget(self, key: str) -> None:
         """Drop the warm-up state of a Service that no longer has an address."""

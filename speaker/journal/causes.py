@@ -173,7 +173,7 @@ class Causes:
         """Whether a member has died or left, and has not joined again."""
         return name in self._gone
 
-    def eligibility(self, name: str, *, full: bool, lossy: bool = False) -> bool:
+    def record_eligibility(self, name: str, *, full: bool, lossy: bool = False) -> bool:
         """Record whether a live member may own every address (`full`). Return True if that has just changed.
 
         `lossy` means that the member gives up addresses because its link loses packets. That is a planned move, so the
@@ -187,9 +187,15 @@ class Causes:
             self._lossy.remove(name)
             self._restored[name] = Cause.PACKET_LOSS_OVER
         changed = name in (self._limited if full else self._able)
-        (self._able.add if full else self._able.discard)(name)
+        if full:
+            self._able.add(name)
+        else:
+            self._able.discard(name)
         if changed:
-            (self._limited.discard if full else self._limited.add)(name)
+            if full:
+                self._limited.discard(name)
+            else:
+                self._limited.add(name)
             self._restored[name] = Cause.LINK_RESTORED
         return changed
 
@@ -197,26 +203,30 @@ class Causes:
         """Record what a live member gives up because its API server is not ready."""
         if yielded:
             self._api_yielded[name] = yielded
-        elif self._api_yielded.pop(name, None):
-            self._restored[name] = Cause.API_SERVER_READY
+        else:
+            had_yielded = self._api_yielded.pop(name, None)
+            if had_yielded:
+                self._restored[name] = Cause.API_SERVER_READY
 
     def keep(self, exists: Callable[[str], bool]) -> None:
         """Forget the former members whose Node is gone."""
         self._gone = {name: cause for name, cause in self._gone.items() if exists(name)}
         self._maintained = set(filter(exists, self._maintained))
 
-    def of(self, change: OwnerChange, in_maintenance: Callable[[str], bool]) -> Cause:
-        """The cause of one change of owner."""
+    def attribute(self, change: OwnerChange, in_maintenance: Callable[[str], bool]) -> Cause:
+        """Return the cause of one change of owner, and remember a previous owner that is in maintenance."""
         if not change.services:
             return Cause.RELEASED
         if change.previous is None and not change.owned_before:
             return Cause.ASSIGNED
         if any(change.ip in prefix for prefix in self._api_yielded.get(change.previous or "", ())):
             return Cause.API_SERVER_NOT_READY
-        lost = self._of_previous(change.previous, in_maintenance) if change.previous is not None else None
+        lost = None
+        if change.previous is not None:
+            lost = self._attribute_to_previous(change.previous, in_maintenance)
         return lost or self._of_owner(change.owner, change.reason)
 
-    def _of_previous(self, name: str, in_maintenance: Callable[[str], bool]) -> Cause | None:
+    def _attribute_to_previous(self, name: str, in_maintenance: Callable[[str], bool]) -> Cause | None:
         if name in self._gone:
             return self._gone[name]
         if name in self._lossy:

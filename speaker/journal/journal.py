@@ -167,7 +167,8 @@ class Journal:
         means that it gives up addresses because of packet loss. That records no event, but is named as the moves'
         cause.
         """
-        if self._causes.eligibility(name, full=full, lossy=lossy):
+        changed = self._causes.record_eligibility(name, full=full, lossy=lossy)
+        if changed:
             for log in ("members", "local") if name == self._node else ("members",):
                 self._note(log, now, "restored" if full else "limited", name)
 
@@ -217,14 +218,14 @@ class Journal:
         for elected in decisions.owner_changes:
             address = elected.ip
             owner = elected.owner
-            change = self._on_wire(elected, now)
+            change = self._merge_with_pending(elected, now)
             if self._starting:
                 if owner == self._node:
                     arrival = Arrival(owner, None, Cause.SPEAKER_JOINED, now)
                     self._due[address] = shared.setdefault(arrival, arrival)
                 continue
             previous = change.previous
-            cause = self._causes.of(change, self._in_maintenance)
+            cause = self._causes.attribute(change, self._in_maintenance)
             if owner is None:
                 self._vacate(address, previous, cause, now)
             elif address not in self._held or owner != self._node:
@@ -271,7 +272,8 @@ class Journal:
 
         Returns None if the address was already announced, or no Service has it.
         """
-        arrival = self._due.pop(address, None) or Arrival(self._node, None, Cause.UNKNOWN)
+        due = self._due.pop(address, None)
+        arrival = due or Arrival(self._node, None, Cause.UNKNOWN)
         if address in self._held or not self._decider.users(address):
             return None
         self._held.add(address)
@@ -325,7 +327,8 @@ class Journal:
         if self._last_election and now - self._last_election > ELECTION_KEPT_S:
             self._last_election = 0.0
             # Copy `_due` to shrink it: a dictionary keeps the memory of its deleted entries.
-            self._elsewhere, self._due = {}, dict(self._due.items())
+            self._due = dict(self._due.items())
+            self._elsewhere = {}
             self._causes.keep(lambda name: self._decider.election.node(name) is not None)
         if self._deaf_until is not None and now > self._deaf_until:
             self._note("local", self._deaf_until, "hearing", self._node)
@@ -358,12 +361,13 @@ class Journal:
         )
         return msgspec.json.encode(page)
 
-    def _on_wire(self, change: OwnerChange, now: float) -> OwnerChange:
+    def _merge_with_pending(self, change: OwnerChange, now: float) -> OwnerChange:
         """Return `change` with `previous` set to the node that last announced the address.
 
         If the election moved the address from A to B and then to C before B announced it, `previous` becomes A.
         """
-        due, elsewhere = self._due.pop(change.ip, None), self._elsewhere.pop(change.ip, None)
+        due = self._due.pop(change.ip, None)
+        elsewhere = self._elsewhere.pop(change.ip, None)
         if elsewhere is not None and now - (elsewhere.elected or now) < ELECTION_KEPT_S:
             due = elsewhere
         if due is None:
@@ -375,8 +379,9 @@ class Journal:
         return address in self._elsewhere and self._elsewhere[address].owner == node
 
     def _add_sighting(self, address: Address, node: str, at: float) -> None:
-        expected = self._is_expected(address, node)
-        arrival = self._elsewhere.pop(address) if expected else Arrival(node, None, Cause.UNKNOWN)
+        arrival = Arrival(node, None, Cause.UNKNOWN)
+        if self._is_expected(address, node):
+            arrival = self._elsewhere.pop(address)
         if self._decider.users(address):
             self._arrived("sightings", address, arrival, at)
 
@@ -397,7 +402,10 @@ class Journal:
         self._logs[log].add(entry)
 
     def _vacate(self, address: Address, previous: str | None, cause: Cause, now: float) -> None:
-        (self._vacant.discard if cause is Cause.RELEASED else self._vacant.add)(address)
+        if cause is Cause.RELEASED:
+            self._vacant.discard(address)
+        else:
+            self._vacant.add(address)
         services = self._decider.users(address)
         entry = AddressEntry(self._time(now), "vacant", str(address), "", "", services, previous, cause)
         self._logs["claims" if previous == self._node else "sightings"].add(entry)

@@ -44,7 +44,9 @@ class UnannouncedAddresses:
 
     def decided(self, decisions: Decisions, at: float) -> None:
         """Check the addresses and Services that a batch of decisions has evaluated."""
-        addresses = [address for key in decisions.services for address in self._index(key)]
+        addresses: list[Address] = []
+        for key in decisions.services:
+            addresses += self._reindex(key)
         self._check((*addresses, *decisions.touched), at)
 
     def session(self, peer: str, at: float, *, established: bool) -> None:
@@ -69,7 +71,7 @@ class UnannouncedAddresses:
         self._check(self._to_check[:ADDRESSES_PER_TICK], at)
         del self._to_check[:ADDRESSES_PER_TICK]
 
-    def _index(self, key: str) -> set[Address]:
+    def _reindex(self, key: str) -> set[Address]:
         """Update a Service's unadvertised addresses. Returns the former and the present ones."""
         before = self._unadvertised.pop(key, set())
         after = set(pooled_addresses(self._decider, key)).difference(self._decider.announced_for(key))

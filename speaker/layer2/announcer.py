@@ -149,21 +149,24 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
     def decided(self, decisions: Decisions) -> list[Notice]:
         """Pass the changes to the responder."""
         decisions = decisions.by(self.protocol).of(self.version)
-        if decisions.table or (not self._awake and self._is_needed()):
+        if decisions.table:
             self._wake()
+        else:
+            self._wake_if_needed()
         self._forget_unused(decisions.touched, time.monotonic())
         if self._awake and (unused := [ip for ip in decisions.touched if not self._unused.is_used(ip)]):
             self._responder.forget_history(unused)
         self._restrictions_due = True
         self._blocked.touch(decisions.touched)
         notices = self._resumption.end(offer.ip for offer in decisions.withdrawn)
-        for names, addresses in self._restrictions.changed(decisions.touched).items():
+        for names, addresses in self._restrictions.update(decisions.touched).items():
             self._responder.confine(addresses, names)
             for address in addresses if names else ():
                 for name in set(self.announced.interfaces(address)) - names:
                     notices += self.announced.left(address, name)
         self.claims.decided(decisions, decisions.table or (), self._decider.owner)
-        if ended := self._restrictions.ended(decisions.touched):
+        ended = self._restrictions.drop_unused(decisions.touched)
+        if ended:
             self._responder.confine(ended, ())
         if decisions.table is not None:
             self.facts.lease = "valid"
@@ -176,9 +179,9 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
         if now >= self._sweep_at:
             self._sweep_at = now + SWEEP_S
             self.claims.forget_deleted(self._decider.node_names(), now)
-        if not self._awake and not self._is_needed():
+        self._wake_if_needed()
+        if not self._awake:
             return
-        self._wake()
         self.renew()
         if now >= self._repeat_at:
             self._repeat_at = now + REPEAT_S
@@ -188,7 +191,8 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
         if config is not None and config is not self._ping_config:
             self._ping_config = config
             self._responder.answer_pings(config.pinged)
-        if outputs := self._resumption.tick(now):
+        outputs = self._resumption.tick(now)
+        if outputs:
             self._loop.emit(outputs)
         if self.facts.interfaces_known and self._restrictions_due:
             # Look for missing interfaces only after a change, because that scans every address that is restricted to
@@ -207,7 +211,10 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
         """
         if not self._awake:
             return
-        if self._responder.pid and self._watchdog.check(unread(self._responder.fileno())):
+        stalled = False
+        if self._responder.pid:
+            stalled = self._watchdog.check(unread(self._responder.fileno()))
+        if stalled:
             log.error(
                 "responderStandsStill", pid=self._responder.pid, msg="it reads nothing; this speaker ends"
             )
@@ -228,7 +235,7 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
             self._responder.forget_addresses(expired)
 
     def _warn_of_missing_interfaces(self) -> None:
-        for address in self._restrictions.stranded(self.facts.interfaces):
+        for address in self._restrictions.check_interfaces(self.facts.interfaces):
             message = (
                 f'the interfaces specified by LB IP "{address}" doesn\'t exist in assigned node "{self._decider.node}" '
                 'with protocol "layer2"'
@@ -242,19 +249,22 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
         advice = advice_about(self._decider, remedy, "", address)
         return dataclasses.replace(advice, nodes=(self._decider.node,))
 
-    def _is_needed(self) -> bool:
-        """Whether this IP version's responder must run, because a ring member or a pool has an address of that version.
+    def _wake_if_needed(self) -> None:
+        """Start this IP version's responder if a ring member or a pool has an address of that version.
 
         It starts even before a Service has such an address, so that speakers learn each other's MACs in advance.
         """
-        if self.claims.ring_is_here:
-            return True
+        if self._awake:
+            return
         config = self._decider.config
-        if config is self._config:
-            return False
-        self._config = config
-        if config is None:
-            return False
+        if self.claims.ring_is_here:
+            self._wake()
+        elif config is not self._config:
+            self._config = config
+            if config is not None and self._has_own_version(config):
+                self._wake()
+
+    def _has_own_version(self, config: Config) -> bool:
         pools = (pool.networks for pool in config.pools if pool.protocol == LAYER2)
         next_hops = (peer.next_hops.network for peer in config.peers if peer.next_hops is not None)
         return any(network.version == self.version for network in chain(*pools, next_hops))
@@ -426,9 +436,11 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
 
     def heard(self, event: ResponderEvent) -> None:
         """Handle one report of the responder."""
-        if (write := self._journaling.of(event, time.monotonic())) is not None:
+        write = self._journaling.translate(event, time.monotonic())
+        if write is not None:
             self._loop.emit([JournalWrite(write)])
-        if withdrawn := self._resumption.heard(event):
+        withdrawn = self._resumption.heard(event)
+        if withdrawn:
             self._loop.emit(withdrawn)
         self._apply(event)
 
@@ -465,7 +477,8 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
             case LinkProven():
                 self._link(event)
             case ClaimChanged():
-                if (line := self.claims.changed(event, time.monotonic())) is not None:
+                line = self.claims.record_claim(event, time.monotonic())
+                if line is not None:
                     emit([line])
                 emit(announced.claim_changed(event.address))
             case ForeignAnswer():
@@ -551,8 +564,9 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
         self._loop.emit([LinksChanged()])
 
     def _conflict(self, event: ForeignAnswer) -> None:
-        line = self.claims.foreign(event)
-        if not self.claims.repeats(event):
+        line = self.claims.record_conflict(event)
+        logged_before = self.claims.note_logged(event)
+        if not logged_before:
             self._loop.emit([line])
         message = str(line.fields["msg"])
         if event.who is Who.HOST and event.contest is not Contest.OVER:

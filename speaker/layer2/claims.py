@@ -240,7 +240,9 @@ class Claims:
         """Replace the list of the ring's members."""
         others = {view.name: view for view in views if self._is_other(view)}
         ours = {name for name, view in others.items() if self._takes_part(view)}
-        gone, self._ours, self._plain = self._ours - ours, ours, others.keys() - ours
+        gone = self._ours - ours
+        self._ours = ours
+        self._plain = others.keys() - ours
         self._locate(others.values())
         self._lose(self._located.keys() - others.keys())
         self._responder.set_members(gone, alive=False)
@@ -450,7 +452,7 @@ class Claims:
 
     # Tracking the claim states and address conflicts that the responder reports
 
-    def changed(self, event: ClaimChanged, now: float) -> Line | None:
+    def record_claim(self, event: ClaimChanged, now: float) -> Line | None:
         """Record a claim's new state or reason. Return a log line if the change matters to an operator."""
         holder = self.name_of(event.holder) if event.state is not State.ANNOUNCING else ""
         word = word_of(event.state)
@@ -504,7 +506,7 @@ class Claims:
             # expires.
             self._responder.hand_over([event.address], handover.to, waited_s=now - since)
 
-    def foreign(self, event: ForeignAnswer) -> Line:
+    def record_conflict(self, event: ForeignAnswer) -> Line:
         """Record the start or end of a conflict with a host outside this ring. Return the log line."""
         mac = event.mac.hex(":")
         member = self.name_of(event.member)
@@ -529,8 +531,11 @@ class Claims:
             },
         )
 
-    def repeats(self, event: ForeignAnswer) -> bool:
-        """Whether a conflict was already logged. A speaker with another ring secret is logged once, not per address."""
+    def note_logged(self, event: ForeignAnswer) -> bool:
+        """Remember a conflict as logged, and return whether it was already.
+
+        A speaker with another ring secret is logged once, not per address.
+        """
         if event.who is not Who.OTHER_RING or event.contest is Contest.GIVEN_UP:
             return False
         known = event.mac in self._logged_macs
@@ -540,7 +545,8 @@ class Claims:
 
     def view(self, address: Address) -> ClaimView | None:
         """The state of this node's claim for an address, or None if it has none."""
-        view, mac = self._views.get(address), self._contested.get(address)
+        view = self._views.get(address)
+        mac = self._contested.get(address)
         return replace(view, mac=mac) if view is not None and mac is not None else view
 
     def in_conflict(self) -> list[Address]:

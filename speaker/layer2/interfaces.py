@@ -20,7 +20,7 @@ class InterfaceRestrictions:
         self._restricted: dict[Address, frozenset[str]] = {}
         self._stranded: set[Address] = set()
 
-    def changed(self, touched: Iterable[Address]) -> Mapping[frozenset[str], list[Address]]:
+    def update(self, touched: Iterable[Address]) -> Mapping[frozenset[str], list[Address]]:
         """Return this node's addresses among `touched` whose allowed interfaces have changed.
 
         They are grouped by their new set of interface names, where the empty set allows all interfaces.
@@ -31,13 +31,14 @@ class InterfaceRestrictions:
             if decider.owner(address) != decider.node:
                 continue
             names = decider.interfaces(address)
-            if names != self._restricted.pop(address, frozenset()):
+            before = self._restricted.pop(address, frozenset())
+            if names != before:
                 found.setdefault(names, []).append(address)
             if names:
                 self._restricted[address] = names
         return found
 
-    def ended(self, touched: Iterable[Address]) -> list[Address]:
+    def drop_unused(self, touched: Iterable[Address]) -> list[Address]:
         """Drop the interface restrictions of the `touched` addresses that layer 2 no longer uses.
 
         Return those addresses.
@@ -52,7 +53,7 @@ class InterfaceRestrictions:
         found = (each for each in self._stranded if each in self._restricted)
         return {str(each): tuple(sorted(self._restricted[each])) for each in found}
 
-    def stranded(self, interfaces: Collection[str]) -> set[Address]:
+    def check_interfaces(self, interfaces: Collection[str]) -> set[Address]:
         """Find this node's addresses that may be announced on none of `interfaces`. Return the newly affected ones."""
         decider = self._decider
         before = self._stranded

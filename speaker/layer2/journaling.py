@@ -47,7 +47,7 @@ class Journaling:
         self._announced = announced
         self._stall: Stalled | None = None
 
-    def of(self, event: ResponderEvent, now: float) -> Write | None:
+    def translate(self, event: ResponderEvent, now: float) -> Write | None:
         """Return a function that records a responder event in the journal, or None if there is nothing to record.
 
         An announcement by this node gives None, because the main loop records it.

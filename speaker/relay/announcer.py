@@ -201,14 +201,16 @@ class Relay(Announcer, ReadinessCheck, Listener):
         if self._addresses_changed:
             self._addresses_changed = False
             self._availability.needed = {address.version for address in self._decider.in_use()}
-        if (line := self._availability.take_line()) is not None:
+        line = self._availability.take_line()
+        if line is not None:
             self._loop.emit([line])
         if self._child is None or not self._availability.working:
             # Report this node's number of open connections as unknown. The relay may be unavailable because traffic
             # bypasses kube-proxy, and a count would miss that traffic.
             self._draining.reset()
             return
-        if self._draining.count_is_due(now, in_maintenance=self._decider.in_maintenance()):
+        counts_now = self._draining.take_count_request(now, in_maintenance=self._decider.in_maintenance())
+        if counts_now:
             self._child.send(messages.CountConnections())
         if now >= self._check_at:
             # Schedule from the previous deadline, so that the delays of an idle speaker's ticks do not accumulate.
@@ -221,7 +223,10 @@ class Relay(Announcer, ReadinessCheck, Listener):
                 self._child.send(messages.ReadCounters())
 
     def _check_routing(self) -> None:
-        if (self._listing.depends_on_routes or self._core.has_secondary_networks) and self._routing.take():
+        if not (self._listing.depends_on_routes or self._core.has_secondary_networks):
+            return
+        notified = self._routing.take()
+        if notified:
             if self._listing.routes_have_changed():
                 watch.subscribe(SEGMENTS, self._segments_changed, at_once=True)
             self._read_filters()

@@ -250,12 +250,14 @@ class RelayCore:
         self._pod_probes.handle_timer(now)
         # 2. Run the parts that read the records. Their order does not matter.
         self._resets.follow(now)
-        if self._resets.handle_timer(now):
+        needs_pings = self._resets.handle_timer(now)
+        if needs_pings:
             self._node_probes.ping_all(now)
         self.reset_counts.handle_timer(now)
         self._commands += self._held_packets.handle_timer(now)
         self._planner.set_time(now)
         self._work_due = None
+        self._postpone_maps_if_failing()
         if self._has_work():
             self._plan(now)
 
@@ -482,10 +484,12 @@ class RelayCore:
             and not self._held
         )
 
-    def _has_work(self) -> bool:
+    def _postpone_maps_if_failing(self) -> None:
         # While probes are confirming a node's failure, postpone computing the hash maps that spread clients over nodes.
         # Computing would delay the probes, and the maps must be redone if the node is dead.
         self._planner.maps_wait = self._node_probes.failure_is_imminent
+
+    def _has_work(self) -> bool:
         if self._planner.pending or self._records.results() is not self._planner.results:
             return True
         if self._pod_probes.results() is not self._namespaces.results:
@@ -497,8 +501,10 @@ class RelayCore:
             self._planner.track_dependencies()
         self._pod_probes.follow(now)
         self._resets.follow(now)
-        if self._work_due is None and self._has_work():
-            self._work_due = now
+        if self._work_due is None:
+            self._postpone_maps_if_failing()
+            if self._has_work():
+                self._work_due = now
 
 
 def _all_addresses(nodes: Iterable[NodeAddresses]) -> set[Address]:

@@ -25,8 +25,8 @@ class Draining:
         self._empty_counts = 0
         self._posted = ""
 
-    def count_is_due(self, now: float, *, in_maintenance: bool) -> bool:
-        """Whether to count the connections now. Call it at every tick."""
+    def take_count_request(self, now: float, *, in_maintenance: bool) -> bool:
+        """Return whether to count the connections now, and if so schedule the next count. Call it at every tick."""
         if not in_maintenance:
             self.reset()
             return False

@@ -32,7 +32,10 @@ class KubeProxyWait:
 
     def set_missing(self, version: int, *, missing: bool) -> None:
         """Record whether this node lacks kube-proxy's rules for an IP version."""
-        (self._missing.add if missing else self._missing.discard)(version)
+        if missing:
+            self._missing.add(version)
+        else:
+            self._missing.discard(version)
         self._booting |= self._missing.issuperset(VERSIONS)
 
     def set_found(self, version: int) -> None:

@@ -234,7 +234,10 @@ class SpeakerIndex:
         for name in changed:
             meta = members.get(name)
             self._settings.put(name, _Settings.of(meta) if meta is not None else None)
-            (self._plain.add if meta is None and name in members else self._plain.discard)(name)
+            if meta is None and name in members:
+                self._plain.add(name)
+            else:
+                self._plain.discard(name)
             for pod in self._nodes.names(name):
                 self._update_silent(pod)
 

@@ -102,10 +102,12 @@ class Eligibility:
 
     def tick(self, now: float) -> bool:
         """Mark recovered links as usable once their hold-down time is over. Return whether any link became usable."""
-        changed = [self._whole.again_at is not None and self._whole.tick(now, others=self._others(None))]
+        changed = False
+        if self._whole.again_at is not None:
+            changed = self._whole.tick(now, others=self._others(None))
         for prefix, ability in list(self._prefixes.items()):
             if ability.again_at is not None:
-                changed.append(ability.tick(now, others=self._others(prefix)))
+                changed |= ability.tick(now, others=self._others(prefix))
             elif ability.settled(now):
                 del self._prefixes[prefix]
-        return any(changed)
+        return changed

@@ -42,7 +42,10 @@ class LossyLink:
         self._node = node
         self._hash = _name_hash(node)
         self._hold_s = HOLD_S
-        self._lossy_at = self._heavy_at = self._ended_at = self._other_yielded_at = -math.inf
+        self._lossy_at = -math.inf
+        self._heavy_at = -math.inf
+        self._ended_at = -math.inf
+        self._other_yielded_at = -math.inf
         self._due = math.inf
         self._overloaded = False
         """Whether the loss followed the addresses to another node.

@@ -89,7 +89,8 @@ class SpeakerPods:
 
     def remove_pod(self, name: str) -> None:
         """A speaker pod is gone."""
-        if (pod := self._pods.pop(name, None)) is not None:
+        pod = self._pods.pop(name, None)
+        if pod is not None:
             self._changed.add(name)
             for index in (self._nodes, self._addresses, self._joinable):
                 index.put(name, None)

@@ -52,7 +52,8 @@ class SecretKeeper:
     async def run(self, ring: Ring, on_keys: Callable[[Sequence[bytes]], None]) -> None:
         """Poll the secret file, and pass changed keys to the ring and to `on_keys`. Without a file, return at once."""
         while self._path is not None:
-            if self._reload(self._path, time.monotonic()):
+            keys_changed = self._reload(self._path, time.monotonic())
+            if keys_changed:
                 keyring = self.rotation.keyring()
                 await ring.set_keyring(keyring)
                 on_keys(self.keys)
@@ -72,7 +73,8 @@ class SecretKeeper:
             self._complain(f"has {len(secret)} bytes; 1 to {MAX_SECRET_BYTES} are allowed")
             return changed
         self._complaint = None
-        return self.rotation.read(self._keys(secret), now) or changed
+        rotated = self.rotation.read(self._keys(secret), now)
+        return rotated or changed
 
     def _complain(self, text: str) -> None:
         """Log that the secret file is unusable, unless the error is unchanged. The active keys stay in use."""

@@ -222,14 +222,16 @@ class RingKeeper:
         """
         was_able = self._eligibility.able
         lost_before = self._eligibility.lost
-        if self._eligibility.update(able, lost, anyio.current_time()):
+        changed = self._eligibility.update(able, lost, anyio.current_time())
+        if changed:
             # Advertise a link failure without delay, because other nodes take over only when they learn of it.
             urgent = self._eligibility.able < was_able or not self._eligibility.lost <= lost_before
             self._advertise_meta(urgent=urgent)
 
     def tick(self) -> None:
         """End the hold-down of recovered links. Call it a few times a second."""
-        if self._eligibility.tick(anyio.current_time()):
+        recovered = self._eligibility.tick(anyio.current_time())
+        if recovered:
             self._advertise_meta()
 
     look_at_time = tick

@@ -101,6 +101,9 @@ class MemberTable:
             (self.gave_up, meta is not None and meta.gave_up),
             (self.lossy, meta is not None and meta.lossy),
         ):
-            (names.add if present and applies else names.discard)(name)
+            if present and applies:
+                names.add(name)
+            else:
+                names.discard(name)
         self.lossy_peers.put(name, meta.lossy_peer if meta is not None else None)
         self.blocked.put(name, meta.segments if meta is not None and meta.segments else None)

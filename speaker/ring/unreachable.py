@@ -94,7 +94,7 @@ class Reachability:
         """Whether to call `report`: there are failures or recoveries to check, and the rate limit allows a report."""
         return bool(self._tried or self._reported) and now - self._reported_at >= AGAIN_S
 
-    def report(self, running: Collection[str], now: float) -> list[UnreachableSpeaker] | None:
+    def take_report(self, running: Collection[str], now: float) -> list[UnreachableSpeaker] | None:
         """The unreachable speakers if they differ from the last report, else None."""
         self._tried = {address: self._tried[address] for address in running if address in self._tried}
         found = self.outsiders(running)

@@ -189,7 +189,7 @@ class Avoidance:
             after, living, replaceable = avoided_endpoints(users, results, _FAMILIES[len(address)], before)
             if before:
                 own = {results.of(each.namespace) for each in users}
-                lingering = self._lingering(address, before, after, living, own, now, drop=replaceable)
+                lingering = self._update_lingering(address, before, after, living, own, now, drop=replaceable)
                 after = {**after, **lingering}
         if before:
             self._counts[former] -= len(before)
@@ -202,7 +202,8 @@ class Avoidance:
         if after:
             self._by_address[address] = (namespace, after)
             self._counts[namespace] = used + len(after)
-        elif self._expires.pop(address, None) is not None:
+        elif address in self._expires:
+            del self._expires[address]
             del self._removed[address]
         self._change(address, before, after, commands, spare_new=same_results)
 
@@ -239,7 +240,8 @@ class Avoidance:
             every_flow = dropped and rejected and not spared
             if unreplied_udp or every_flow or old is None:
                 flows = DeleteFlows(endpoint, every_flow, every_flow, unreplied_udp, address)
-                if (waiting := self._flows.setdefault(address + endpoint, flows)) is not flows:
+                waiting = self._flows.setdefault(address + endpoint, flows)
+                if waiting is not flows:
                     self._flows[address + endpoint] = flows.merged(waiting)
         for endpoint, (_, was_dropped, was_rejected, _) in before.items():
             if endpoint not in after:
@@ -250,7 +252,7 @@ class Avoidance:
                 if was_rejected:
                     entries.append(Rejected(endpoint, False, address))
 
-    def _lingering(
+    def _update_lingering(
         self,
         address: bytes,
         before: Found,
@@ -283,5 +285,6 @@ class Avoidance:
                 found[endpoint] = node, False, all(node not in each.in_grace for each in results), False
                 removed[endpoint] = until
         if removed:
-            self._removed[address], self._expires[address] = removed, min(removed.values())
+            self._removed[address] = removed
+            self._expires[address] = min(removed.values())
         return found

@@ -44,7 +44,10 @@ class ClientLists:
         before = self._namespaces.get(address, "")
         if namespace == before:
             return []
-        changes = [ClientList(address, self._release(address), present=False)] if before else []
+        changes = []
+        if before:
+            released = self._release(address)
+            changes.append(ClientList(address, released, present=False))
         if namespace:
             if not self._uses[namespace]:
                 self._numbers[namespace] = self._free_number(namespace)

@@ -48,5 +48,7 @@ class FormerOwners:
 
     def _remove(self, address: Address, node: str) -> None:
         self._until.pop((address, node), None)
-        if others := tuple(each for each in self._nodes.pop(address, ()) if each != node):
+        before = self._nodes.pop(address, ())
+        others = tuple(other for other in before if other != node)
+        if others:
             self._nodes[address] = others

@@ -75,7 +75,10 @@ class Origins:
 
         The rules use them to send a relayed packet back to the node that first received it. Removals come first.
         """
-        before = {self._written.pop(key) for key in product((4, 6), nodes) if key in self._written}
+        before = set()
+        for key in product((4, 6), nodes):
+            if key in self._written:
+                before.add(self._written.pop(key))
         entries = {
             (link.version, node): Origin(self._numbers[node], self._proven[link][node])
             for link in sorted(self._proven, reverse=True)

@@ -235,7 +235,8 @@ class Planner:
 
     def see(self, member: MemberView) -> None:
         """Update the nodes that may get spread connections, after a ring member has changed."""
-        if self._targets.see(member):
+        changed = self._targets.see(member)
+        if changed:
             self.read_nodes()
 
     def set_segments(
@@ -245,7 +246,8 @@ class Planner:
         interfaces: Mapping[int, str],
     ) -> None:
         """Pass this node's segments to `Networks.set_segments`, and replan all addresses if anything has changed."""
-        if self.networks.set_segments(segments, used, interfaces):
+        changed = self.networks.set_segments(segments, used, interfaces)
+        if changed:
             self._settle_links()
             self.touch(self._view.in_use())
 
@@ -327,7 +329,9 @@ class Planner:
         # Delay the first Commit of the rules if the addresses just read need networks or nodes that are not probed yet.
         may_commit &= self.committed or (paths == self.networks.paths and not self.dependencies.added)
         if self.committed:
-            urgent |= not self.maps_wait and self._spreading.step(WORK_PER_SLICE) and not self._to_regroup
+            if not self.maps_wait:
+                map_finished = self._spreading.step(WORK_PER_SLICE)
+                urgent |= map_finished and not self._to_regroup
         elif may_commit and not (self.behind or self._to_read):
             self._spreading.step(WORK_PER_SLICE)
             self._start_slices += 1
@@ -428,7 +432,7 @@ class Planner:
     def _has_vacancy(self, planned: _Planned, hop: _Hop) -> bool:
         return planned.packed in self._avoidance and not self._vacant.keys().isdisjoint(hop.before_loss)
 
-    def _links_of(self, address: Address, rule: GroupRule | None, spread: Spread | None) -> list[Link]:
+    def _assign_links(self, address: Address, rule: GroupRule | None, spread: Spread | None) -> list[Link]:
         links = []
         if rule is None:
             self.networks.forget(address)
@@ -453,7 +457,7 @@ class Planner:
         all_parts = rule is not None and address.version not in self.connection_relaying_only
         spread = self._view.spread(address) if all_parts else None
         self._set_rule(planned, rule)
-        links = self._links_of(address, rule, spread)
+        links = self._assign_links(address, rule, spread)
         self._spread(address, links if all_parts else [], spread)
         hops = {hop.link: hop for hop in planned.hops}
         for link in hops.keys() - links:
@@ -508,7 +512,9 @@ class Planner:
                 self._former_owners.add(address, left - planned.ending, self._now)
             elif local:
                 self._former_owners.add(address, moved - ending, self._now)
-        planned.owner, planned.ending, former = owner, ending, self._former_owners.of(address)
+        planned.owner = owner
+        planned.ending = ending
+        former = self._former_owners.of(address)
         if edited or former != planned.former_owners:
             planned.rule = rule
             planned.former_owners = former
@@ -554,16 +560,19 @@ class Planner:
                 continue
             shortlist = hop.shortlist
             nodes = members.nodes
-            if released := bool(hop.before_loss) and not awaited and not self._has_vacancy(planned, hop):
+            released = bool(hop.before_loss) and not awaited and not self._has_vacancy(planned, hop)
+            if released:
                 hop.before_loss = ()
             if spread:
                 awaited |= _among(members.silent, shortlist.leaving(nodes))
             elif not released and shortlist.loses_only_others(nodes, self._uncounted):
                 if hop.successor is None or members.addresses[hop.successor] == hop.via:
                     continue
-            elif members.silent and (found := _among(members.silent, group := shortlist.group())):
-                awaited = awaited | found if awaited else found
-                hop.before_loss = hop.before_loss or group
+            elif members.silent:
+                group = shortlist.group()
+                if found := _among(members.silent, group):
+                    awaited = awaited | found if awaited else found
+                    hop.before_loss = hop.before_loss or group
             before = (shortlist.listed, hop.successor) if self.dependencies.enabled else None
             work += shortlist.update(nodes, self._uncounted)
             group = hop.group()

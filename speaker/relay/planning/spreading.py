@@ -103,7 +103,9 @@ class SpreadPlanner:
     def __init__(self, node: str) -> None:
         self._node = node
         self._now = 0.0
-        self._eligible = self._maintenance = self._cordoned = frozenset[str]()
+        self._eligible = frozenset[str]()
+        self._maintenance = frozenset[str]()
+        self._cordoned = frozenset[str]()
         self._proven: Mapping[Link, Mapping[str, bytes]] = {}
         self._neighbours: dict[tuple[Link, str], NeighbourNumber] = {}
         self._number_cycle = cycle(range(1, 2**HOP_BITS))
@@ -177,7 +179,9 @@ class SpreadPlanner:
         known.other_ports = other_ports if links else frozenset()
         had_maps = bool(self._maps)
         before = known.wanted
-        known.wanted = {link: self._map(link, known.how.rule) for link in links}
+        known.wanted = {}
+        for link in links:
+            known.wanted[link] = self._ensure_map(link, known.how.rule)
         for each in before.values():
             each.wanted_by.remove(address)
             each.namespaces[known.namespace] -= 1
@@ -217,7 +221,10 @@ class SpreadPlanner:
         finished = False
         while self._contested:
             self._share_out(self._contested.pop())
-        while work < allowed and (each := self._next_map()):
+        while work < allowed:
+            each = self._choose_next_map()
+            if each is None:
+                break
             if each.computing is None:
                 inputs = self._inputs(each)
                 work += len(inputs.holders)
@@ -228,7 +235,9 @@ class SpreadPlanner:
                     continue
                 self._commands.append(BucketMap(each.link.version, each.number, each.hops.tobytes()))
                 finished = True
-            each.written, each.computing, each.hops = each.computing, None, array("I")
+            each.written = each.computing
+            each.computing = None
+            each.hops = array("I")
             del (self._new if each in self._new else self._stale)[each]
             self._current = None
             if each.written != self._inputs(each):
@@ -270,7 +279,7 @@ class SpreadPlanner:
         known = self._addresses.get(address) if address not in self._lingering else None
         return known is not None and not all(each.number for each in known.wanted.values())
 
-    def _map(self, link: Link, rule: SpreadRule) -> _Map:
+    def _ensure_map(self, link: Link, rule: SpreadRule) -> _Map:
         if (link, rule) not in self._maps:
             self._maps[link, rule] = _Map(link, rule)
             self._waiting[link.version][self._maps[link, rule]] = None
@@ -290,13 +299,11 @@ class SpreadPlanner:
             self._waiting[each.link.version][each] = None
             for queue in (self._numbered, self._new, self._stale):
                 queue.pop(each, None)
-            each.number, each.ready, each.written, each.computing, each.hops = (
-                0,
-                False,
-                None,
-                None,
-                array("I"),
-            )
+            each.number = 0
+            each.ready = False
+            each.written = None
+            each.computing = None
+            each.hops = array("I")
 
     def _give_number(self, waiting: _Map, number: int) -> None:
         del self._waiting[waiting.link.version][waiting]
@@ -335,7 +342,8 @@ class SpreadPlanner:
             while not self._free[version]:
                 if not weakest_last or claims[weakest_last[-1]] >= claims[waiting]:
                     return
-                self._release_number(given := weakest_last.pop())
+                given = weakest_last.pop()
+                self._release_number(given)
                 for address in given.used_by | given.wanted_by:
                     self._write(address)
             self._admit(waiting)
@@ -366,7 +374,7 @@ class SpreadPlanner:
                 claims[used] = max(claims[used], min(claim, _Claim.OUTDATED))
         return claims
 
-    def _next_map(self) -> _Map | None:
+    def _choose_next_map(self) -> _Map | None:
         """Return the next bucket map to compute.
 
         Namespaces get one map each in rotation, new maps before stale ones.

@@ -30,7 +30,9 @@ class SpreadPorts:
         """
         others: set[OtherPort] = set()
         wanted: set[ServicePort | PortsListed] = set()
-        before = self._written.pop(address, set()) if self._written else set()
+        before: set[ServicePort | PortsListed] = set()
+        if self._written:
+            before = self._written.pop(address, before)
         if spread is not None:
             wanted = {PortsListed(address.packed)}
             self._written[address] = wanted
@@ -43,7 +45,8 @@ class SpreadPorts:
                     wanted.discard(PortsListed(address.packed))
                 for each in ports:
                     if each.protocol in _PROTOCOLS and 0 < each.port <= 0xFFFF:
-                        wanted.add(port := ServicePort(address.packed, _PROTOCOLS[each.protocol], each.port))
+                        port = ServicePort(address.packed, _PROTOCOLS[each.protocol], each.port)
+                        wanted.add(port)
                         if key not in spread.services:
                             others.add(OtherPort(*port))
         return frozenset(others), [

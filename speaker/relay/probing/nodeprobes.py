@@ -182,8 +182,14 @@ class NodeProbes:
             if name in self.table.nodes:
                 self.members.lost.add(name)
         left = state is MemberState.LEFT and name in self.members.lost
-        (self.members.left.add if left else self.members.left.discard)(name)
-        (self.members.suspected.add if state is MemberState.SUSPECT else self.members.suspected.discard)(name)
+        if left:
+            self.members.left.add(name)
+        else:
+            self.members.left.discard(name)
+        if state is MemberState.SUSPECT:
+            self.members.suspected.add(name)
+        else:
+            self.members.suspected.discard(name)
         if moved and self.table.nodes.shared_addresses:
             self._rebuild(now)
         self.table.follow_member(name, state, now)
@@ -242,7 +248,8 @@ class NodeProbes:
         target.record_reply(reply, now)
         target.outlives_speaker = name in self.members.lost
         if again:
-            target.failing_since = target.relay_probe_due = now
+            target.failing_since = now
+            target.relay_probe_due = now
             self._set_state(target, State.ALIVE)
         relays = False
         if target.place.link is None or self.records.of(name).state is NodeState.FROZEN:
@@ -251,7 +258,8 @@ class NodeProbes:
             self._verify(target, now)
         elif reply.kind is Kind.PATH:
             links = [link for link in target.paths.works if self._client_of(link) == reply.source]
-            if target.paths.answered(links):
+            paths_changed = target.paths.record_answers(links)
+            if paths_changed:
                 self.records.forget_results()
         self.records.answered(target, now, again=again, relays=relays)
         self._probe_responder(target, now)
@@ -260,10 +268,12 @@ class NodeProbes:
 
     def handle_timer(self, now: float) -> None:
         """Count the unanswered probes, and send those that are due."""
-        if self.table.selection.expire(now):
+        selection_changed = self.table.selection.expire(now)
+        if selection_changed:
             self.records.forget_results()
         self.records.handle_timer(now)
-        if expired := self.table.nodes.expire(now):
+        expired = self.table.nodes.expire(now)
+        if expired:
             for name in expired:
                 self.members.lost.discard(name)
                 self.members.left.discard(name)
@@ -372,14 +382,16 @@ class NodeProbes:
 
     def _stop_if_unneeded(self, name: str, now: float) -> bool:
         record = self.records.of(name)
-        if self.table.stop_if_unneeded(name, now, in_grace=bool(record.grace), avoided=record.avoided):
+        stopped = self.table.stop_if_unneeded(name, now, in_grace=bool(record.grace), avoided=record.avoided)
+        if stopped:
             self.records.nodes_changed(now)
         return name not in self.table.by_node
 
     def _follow_majority(self, now: float) -> None:
         if not self._recount:
             return
-        if self._voters.resize(now):
+        resized = self._voters.resize(now)
+        if resized:
             self._pinged_all = -math.inf
             self.ping_all(now)
         self._recount = False
@@ -448,8 +460,10 @@ class NodeProbes:
                 if target.state is State.PROVEN:
                     self.records.relay_probes_failed(target, now)
                 self._set_state(target, State.ALIVE)
-        elif target.state is State.PROVEN and target.paths.count_misses(lossy=target.lossy):
-            self.records.forget_results()
+        elif target.state is State.PROVEN:
+            paths_changed = target.paths.count_misses(lossy=target.lossy)
+            if paths_changed:
+                self.records.forget_results()
         last_pings_begin = self.records.advance_grace(target, now)
         if last_pings_begin:
             self.ping_all(now)

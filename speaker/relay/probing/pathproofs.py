@@ -48,7 +48,7 @@ class PathProbes:
         """Record that a probe has been sent for every secondary network."""
         self._pending = set(self.works)
 
-    def answered(self, links: Iterable[Link]) -> bool:
+    def record_answers(self, links: Iterable[Link]) -> bool:
         """Record that the probes of these secondary networks were answered. Returns whether a result has changed."""
         found = self.works.keys() & links
         changed = not all(self.works[link] for link in found)

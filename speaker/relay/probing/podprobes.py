@@ -142,7 +142,8 @@ class PodProbes:
         for node, namespace in pairs:
             if (check := self._by_node[node].get(namespace)) is None:
                 check = _NamespaceProbe(next(self._numbers), node, namespace, failing_since=now)
-                self._by_node[node][namespace] = self._by_number[check.number] = check
+                self._by_node[node][namespace] = check
+                self._by_number[check.number] = check
             check.outdated = True
             if not check.answers:
                 self._set_due(check, min(check.due, max(now, check.sent + SILENT_S)))
@@ -288,7 +289,8 @@ class PodProbes:
             heapq.heappush(self._queue, (due, check.number))
 
     def _set_answers(self, check: _NamespaceProbe, now: float, *, answers: bool) -> None:
-        check.answers, node = answers, check.node
+        check.answers = answers
+        node = check.node
         namespaces = self._answering.pop(node, {})
         before = namespaces.pop(check.namespace, None)
         if answers:
@@ -310,7 +312,8 @@ class PodProbes:
         # End the grace period only if a SYN was sent shortly before its end: the node may have returned while this
         # process was stalled.
         silent_at = min(now, check.sent + SILENT_S + LATE_S)
-        if self._records.end_postponement(check.node, check.namespace, silent_at):
+        ended = self._records.end_postponement(check.node, check.namespace, silent_at)
+        if ended:
             self._changed(check)
 
     def _judge(self, check: _NamespaceProbe, now: float) -> None:

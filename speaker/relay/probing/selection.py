@@ -105,13 +105,19 @@ class Selection:
             listed = name in self._nodes.current and name in self._nodes.places
             votes = self.partial and listed and self._members.has_speaker(name)
             if votes != (name in self._circle):
-                (self._circle.add if votes else self._circle.remove)(name)
+                if votes:
+                    self._circle.add(name)
+                else:
+                    self._circle.remove(name)
                 self._sample = None
                 self._voters = {}
 
     def set_foreign(self, name: str, *, foreign: bool) -> None:
         """Set whether a member runs MetalLB, or a release that may lack the relay. If so, it is always probed."""
-        (self._foreign.add if foreign else self._foreign.discard)(name)
+        if foreign:
+            self._foreign.add(name)
+        else:
+            self._foreign.discard(name)
 
     # Choosing the sample of nodes that a speaker probes in a large cluster
 
@@ -175,7 +181,8 @@ class Selection:
         ):
             self._unneeded_since.pop(name, None)
             return False
-        if now < self._unneeded_since.setdefault(name, now) + LINGER_S:
+        unneeded_since = self._unneeded_since.setdefault(name, now)
+        if now < unneeded_since + LINGER_S:
             return False
         del self._unneeded_since[name]
         if not healthy:

@@ -68,8 +68,11 @@ class TargetTable:
 
     def stop_if_unneeded(self, name: str, now: float, *, in_grace: bool, avoided: bool) -> bool:
         """Stop probing a node if nothing needs its results any more. Returns whether it is now unprobed."""
-        healthy = not avoided and all(each.healthy for each in self.by_node.get(name, ()))
-        if name in self.by_node and self.selection.release(name, now, healthy=healthy, in_grace=in_grace):
+        if name not in self.by_node:
+            return True
+        healthy = not avoided and all(target.healthy for target in self.by_node[name])
+        released = self.selection.release(name, now, healthy=healthy, in_grace=in_grace)
+        if released:
             for target in self.by_node.pop(name):
                 del self.by_address[target.place.address.packed]
             self._on_change()

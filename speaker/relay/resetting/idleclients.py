@@ -30,7 +30,10 @@ class IdleClients:
         """
         waits = results.awaited or not results.majority
         dead = frozenset() if waits else (results.dead | results.frozen) - results.in_grace
-        commands = [self._probed.pop(node)._replace(stop=True) for node in sorted(self._probed.keys() - dead)]
+        commands = []
+        for node in sorted(self._probed.keys() - dead):
+            running = self._probed.pop(node)
+            commands.append(running._replace(stop=True))
         for node in () if behind else sorted(dead - self._probed.keys()):
             command = ProbeClients(self._number_of(node))
             self._probed[node] = command

@@ -82,7 +82,7 @@ class ResetCounts:
 
     def begin(self, node: str, now: float) -> None:
         """Start counting a dead node's reset connections, so that a summary is logged even if the count stays zero."""
-        self._summary(node, now + self._first_summary_s)
+        self._hold_summary(node, now + self._first_summary_s)
 
     def withhold(self, node: str, reason: Withheld) -> None:
         """Record why some connections to a dead node were not reset. Ignored if the node has no log summary pending."""
@@ -103,7 +103,7 @@ class ResetCounts:
         if (expected := self._expected.get((event.death, event.endpoint, event.port))) is None:
             return
         node, kind = expected
-        summary = self._summary(node, now + QUIET_S)
+        summary = self._hold_summary(node, now + QUIET_S)
         ended = event.connections + event.unanswered
         summary.counts[kind] += ended
         summary.unanswered += event.unanswered
@@ -129,7 +129,7 @@ class ResetCounts:
         self._outputs = []
         return outputs
 
-    def _summary(self, node: str, not_before: float) -> DeathSummary:
+    def _hold_summary(self, node: str, not_before: float) -> DeathSummary:
         summary = self._open.setdefault(node, DeathSummary(node, not_before))
         summary.due = max(summary.due, not_before)
         return summary

@@ -254,7 +254,9 @@ class Resets:
                 self._end(death)
         if self._round is not None and now >= self._round.due:
             self._count_miss(self._round, now)
-        needs_pings = self._round is None and self._begin_round(now)
+        needs_pings = False
+        if self._round is None:
+            needs_pings = self._begin_round(now)
         if now >= self._sweep_at:
             targets = self._by_sequence.values()
             swept = [DeleteUnanswered(*each.key) for each in targets if now < (each.sweep_until or now)]
@@ -321,7 +323,8 @@ class Resets:
                         Kind.ECHO, key.endpoint, -next(self._numbers), EndpointAddress(key.endpoint, port)
                     )
                     target = _Target(death, key, kind, probe, due=now)
-                    death.targets[key] = self._by_sequence[probe.sequence] = target
+                    death.targets[key] = target
+                    self._by_sequence[probe.sequence] = target
         for target in self._by_sequence.values():
             if target.refused and not self._has_replacement(target):
                 # Stop refusing connections to the last API server. That also stops its resets, so probe again to resume
@@ -401,7 +404,8 @@ class Resets:
 
     def _send(self, probing: _Round, now: float) -> None:
         self._outputs += (target.probe for target in probing.targets)
-        probing.due, probing.sent = now + SYN_GAP_S, probing.sent + 1
+        probing.due = now + SYN_GAP_S
+        probing.sent += 1
         if probing.in_majority or self._has_majority(probing):
             probing.in_majority += 1
 

@@ -115,7 +115,8 @@ class Clients:
         self._waits = not self._lan.gateway.there and segment.now - self._severed < ASKED_S
         if self._waits:
             # Whoever owns an address by now may not have found the gateway there in between.
-            self.cut = self._severed = segment.now
+            self.cut = segment.now
+            self._severed = segment.now
         for host in self._lan.hosts:
             if host.due > segment.now:
                 continue
@@ -137,7 +138,8 @@ class Clients:
         self._unaware = {web.address for web in self._webs() if self._is_unaware(web.address)}
         if not any(node.up and not node.stalled for node in segment.nodes if node not in away):
             # Also where only the data paths are dead.
-            self.cut = self._severed = segment.now
+            self.cut = segment.now
+            self._severed = segment.now
             self._astray = self._of(self._unaware)
         elif segment.now - self._severed < 2 * SAMPLE_S:
             # The owner may be among those that are not back yet.

@@ -26,7 +26,8 @@ VERDICT_S = (0.42, 0.62)
 """Four misses of the fast lane and the word that spreads."""
 QUICK_VERDICT_S = 0.08
 """The soonest verdict with the setting `quick`. It falls back to the usual one after a recent silence."""
-KILLED_S, STALLED_S = 0.7, 1.1
+KILLED_S = 0.7
+STALLED_S = 1.1
 """The latest verdicts on a speaker whose kernel still answers echoes (tests/simulation/gossip/test_echoes.py)."""
 SLOW_VERDICT_S = (1.0, 6.0)
 """Where the wire still answers, ordinary suspicion decides."""

@@ -251,7 +251,8 @@ class Node:
 
     def tell_able(self) -> None:
         """As the speaker and its ring keeper do."""
-        if self.ability.update(True, self.facts.lost(self.decider.has_address_in), self.now):
+        changed = self.ability.update(True, self.facts.lost(self.decider.has_address_in), self.now)
+        if changed:
             self._advertise_meta()
 
     def _look(self) -> None:
@@ -412,7 +413,7 @@ class Node:
             self.responder.epoch = event.epoch
             self.claims.own_again()
         elif isinstance(event, ClaimChanged):
-            self.claims.changed(event, self.now)
+            self.claims.record_claim(event, self.now)
             self.segment.note(self.name, event)
             if event.state is State.CONFLICTED:
                 self.segment.conflicted(self, event.address)

@@ -24,8 +24,11 @@ from vipring.history.journals import Journals, Problem, extended, first_run
 from vipring.history.merge import merge
 
 KINDS = ("die", "die", "leave", "maintenance", "stall", "hang", "cut", "ring-cut", "deaf")
-SERVICES, FAULTS = 4, 8
-CALM_S, STORM_S, SETTLE_S = 7.0, 14.0, 7.0
+SERVICES = 4
+FAULTS = 8
+CALM_S = 7.0
+STORM_S = 14.0
+SETTLE_S = 7.0
 HEARTBEAT_S = 0.1
 EPOCH = 1_800_000_000.0
 """The reader's wall clock at virtual time 0."""
@@ -90,7 +93,7 @@ class Speaker(Node):
             self._look()
 
     def _hear(self, event):
-        if self.journal is not None and (write := self.journaling.of(event, self.now)) is not None:
+        if self.journal is not None and (write := self.journaling.translate(event, self.now)) is not None:
             write(self.journal)
         super()._hear(event)
         if isinstance(event, Announced):

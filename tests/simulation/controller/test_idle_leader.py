@@ -141,7 +141,10 @@ def test_cancelled_writes_are_logged_and_counted_until_one_succeeds(tmp_path, mo
 def test_the_standby_serves_a_new_service_after_the_leaders_end(tmp_path, monkeypatch, planned, within_s):
     async def play():
         async with settled(tmp_path, monkeypatch) as (_, services, leader, standby, life):
-            (leader.stop if planned else life.cancel)()
+            if planned:
+                leader.stop()
+            else:
+                life.cancel()
             await anyio.sleep(0.1)
             services.create("new")
             await none_left(services.unserved, within_s)

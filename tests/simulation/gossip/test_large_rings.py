@@ -46,9 +46,12 @@ def test_a_declaration_goes_to_all_members_only_if_too_few_partners_forward_it(
         monkeypatch.setattr(simulation.node(name)._lane.flooding, "received", lambda *_, **__: None)
     sizes = []
     send = Direct.send
-    monkeypatch.setattr(
-        Direct, "send", lambda self, to, *rest: sizes.append(len(to)) or send(self, to, *rest)
-    )
+
+    def measure_and_send(self, to, *rest):
+        sizes.append(len(to))
+        return send(self, to, *rest)
+
+    monkeypatch.setattr(Direct, "send", measure_and_send)
     crash(simulation, names, names[-victims:], within_s=0.65 if victims < 15 else 2)
     simulation.run(0.1)
     assert dead(simulation) == set(names[-victims:])

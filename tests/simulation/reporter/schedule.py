@@ -71,7 +71,8 @@ def slow_node(world, node):
 def speaker_replaced(world, node):
     """Its Pod is gone for a moment, as in a rolling update."""
     kubernetes = world.kubernetes
-    if (pod := kubernetes.stored["speaker"].pop(node, None)) is None:
+    pod = kubernetes.stored["speaker"].pop(node, None)
+    if pod is None:
         return lambda: None
     for watcher in kubernetes.watchers:
         watcher("speaker", None, pod)
@@ -100,7 +101,12 @@ def one_path_lost(world, node):
     pair = frozenset((node, world.rng.choice(world.replicas).node))
     world.blocked.add(pair)
     world.changed()
-    return lambda: (world.blocked.discard(pair), world.changed())
+
+    def mend():
+        world.blocked.discard(pair)
+        world.changed()
+
+    return mend
 
 
 def forged_answers(world, node):
@@ -112,7 +118,12 @@ def reporter_restart(world, _node):
     replica = world.rng.choice(world.replicas)
     replica.stop()
     world.changed()
-    return lambda: (replica.start(), world.changed())
+
+    def restart():
+        replica.start()
+        world.changed()
+
+    return restart
 
 
 def reporter_stall(world, _node):
@@ -190,7 +201,8 @@ def play(seed, faults=FAULTS):
     clock = world.clock
     end = 0.0
     for _ in range(rng.randint(1, 5)):
-        fault, node = rng.choice(faults), rng.choice(list(world.machines))
+        fault = rng.choice(faults)
+        node = rng.choice(list(world.machines))
         lasts_s = rng.choice([0.3, 0.8, 1.0, 3.0, 3.0, 10.0, 20.0]) * rng.uniform(0.8, 1.2)
         clock.after(lasts_s, fault(world, node))
         end = max(end, clock.now + lasts_s)

@@ -144,9 +144,12 @@ def test_a_mark_that_the_kubelet_removes_returns_after_a_growing_pause(website):
     schedule.data_link_cut(world, "n3")
     world.clock.run(1)
     removed = []
-    world.kubernetes.watchers.append(
-        lambda kind, new, _: kind == "pod" and new.ready and removed.append(world.clock.now)
-    )
+
+    def note_removed_mark(kind, new, _):
+        if kind == "pod" and new.ready:
+            removed.append(world.clock.now)
+
+    world.kubernetes.watchers.append(note_removed_mark)
     world.clock.run(45)
     pauses = [at - since for since, (at, _, _) in zip(removed, world.referee.marks[1:], strict=False)]
     assert pauses[:4] == pytest.approx([1, 2, 4, 8], abs=0.2)

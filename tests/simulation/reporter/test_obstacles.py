@@ -107,7 +107,8 @@ def play(seed):
         for name, node in pods.items():
             world.kubernetes.add_pod(name, node)
         world.kubernetes.add_service(f"{namespace}/app", pods)
-    (replica,), others = world.start().replicas, list(world.machines)[1:]
+    (replica,) = world.start().replicas
+    others = list(world.machines)[1:]
     victim = rng.choice(others)
     chosen = [(rng.choice(CONDITIONS), rng.choice([victim, *others])) for _ in range(rng.randint(1, 3))]
     for condition, node in chosen:

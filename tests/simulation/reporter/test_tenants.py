@@ -88,7 +88,7 @@ class Tenant:
     def needs_many_writes(self):
         self._pods("crowd", throttle.BURST + 20)
 
-    def has_slow_writes(self):
+    def slows_its_writes(self):
         self.world.slow.update(self._pods("slow", 20))
 
     def hides_many_pods(self):
@@ -164,7 +164,8 @@ def play(seed, acts):
 def compare(seed, acts):
     """Returns how many changes were compared."""
     where = f"VIPRING_SEED={seed}, the tenant {', '.join(act.__name__ for act in acts)}"
-    (alone, _), (shared, world) = play(seed, []), play(seed, acts)
+    (alone, _) = play(seed, [])
+    (shared, world) = play(seed, acts)
     assert shared.keys() == alone.keys(), where
     for change, times in alone.items():
         # A version that only the tenant needed makes the next one wait.

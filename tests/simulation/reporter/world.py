@@ -131,7 +131,8 @@ class World:
 
     def _kubelet(self, machine):
         if machine.on and machine.reaches_api:
-            if self.kubernetes.set_boot(machine.name, f"id-{machine.boot}"):
+            rebooted = self.kubernetes.set_boot(machine.name, f"id-{machine.boot}")
+            if rebooted:
                 self.clock.after(BOOT_S, self._kubelet, machine)
                 return
             self.kubernetes.kubelet_reports(machine.name)
@@ -186,7 +187,10 @@ class World:
 
     def _judge(self, machine, other, heard):
         if self._hears(machine.name, other) == heard:
-            (machine.dead.discard if heard else machine.dead.add)(other)
+            if heard:
+                machine.dead.discard(other)
+            else:
+                machine.dead.add(other)
             self._answer_polls(machine)
 
     def _check_gateway(self, machine):
@@ -449,7 +453,9 @@ class Replica:
         write = delivery.write
         if held_s and delivery.over:
             return  # The API server drops a held request whose client has gone.
-        status = world.api_answer or world.kubernetes.patch(write)
+        status = world.api_answer
+        if not status:
+            status = world.kubernetes.patch(write)
         if status == HTTPStatus.OK:
             world.referee.applied(self, write)
 

@@ -28,7 +28,8 @@ POOLS = (
     pool(name="lan", addresses="198.18.1.0/24, '2001:2::1:0/112'"),
     pool(name="wan", addresses="198.19.0.0/19"),
 )
-LAN, WAN = "ipAddressPools: [lan]", "ipAddressPools: [wan]"
+LAN = "ipAddressPools: [lan]"
+WAN = "ipAddressPools: [wan]"
 GOLD = "serviceSelectors: [{matchLabels: {class: gold}}]"
 PREFERRED = "preferredNodeSelectors: [{weight: 1, preference: {matchLabels: {rack: a}}}]"
 WITH_HOPS = peer(annotations={"vipring.io/next-hops": "198.18.0.200-198.18.0.201/23"})
@@ -244,11 +245,13 @@ class Draw:
         )
 
     def pods(self, name=None):
-        ready, terminating = some(self.rng, NODES, 0.5), some(self.rng, NODES, 0.2)
+        ready = some(self.rng, NODES, 0.5)
+        terminating = some(self.rng, NODES, 0.2)
         return step("set_pods", name=name or self.rng.choice("ab"), ready=ready, terminating=terminating)
 
     def node(self):
-        name, rack = self.rng.choice(NODES), self.rng.choice("ab")
+        name = self.rng.choice(NODES)
+        rack = self.rng.choice("ab")
         return step(
             "set_node", name=name, rack=rack, maintenance=self.chance(0.25), cordoned=self.chance(0.15)
         )

@@ -83,7 +83,8 @@ class FaultyCluster(Cluster):
 
     def cut_power(self, node, seconds):
         self.kill_speaker(node, seconds)
-        self[node].powered, self[node].kernel = False, Kernel()
+        self[node].powered = False
+        self[node].kernel = Kernel()
 
     def kill_speaker(self, node, seconds):
         self[node].core = None

@@ -16,7 +16,8 @@ from tests.unit.speaker.builders import view
 WEB = ("198.18.1.250", "Cluster", EVERYWHERE)
 LOCAL = ("198.18.1.250", "Local", EVERYWHERE)
 RUNNING = Meta.decode(meta("0", eligible=True))
-WAITING, GAVE_UP = replace(RUNNING, waiting=True), replace(RUNNING, gave_up=True)
+WAITING = replace(RUNNING, waiting=True)
+GAVE_UP = replace(RUNNING, gave_up=True)
 ALL = None
 NOTHING = frozenset()
 

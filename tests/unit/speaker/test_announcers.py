@@ -172,7 +172,8 @@ async def test_a_leaving_speaker_waits_longer_for_a_takeover_under_an_arp_limit(
     monkeypatch.setattr("speaker.main.HANDOVER_S", 0)
     made = Speaker(SpeakerOptions(node_name="n1", arp_limit=arp_limit), Process())
     holder = Holder()
-    made.state.announcers = made.state.responders = (holder,)
+    made.state.responders = (holder,)
+    made.state.announcers = made.state.responders
     with capture_logs() as lines:
         for number in (1, 2):
             made._ring_events.heard(MemberJoined(view(f"n{number}", f"198.18.0.1{number}")))
@@ -186,7 +187,8 @@ async def test_a_leaving_speaker_waits_longer_for_a_takeover_under_an_arp_limit(
 
 def test_an_ndp_responder_that_cannot_start_ends_the_speaker_and_kills_nothing(monkeypatch):
     monkeypatch.setattr("os.posix_spawn", Mock(side_effect=OSError("too many processes")))
-    monkeypatch.setattr("os.kill", kill := Mock())
+    kill = Mock()
+    monkeypatch.setattr("os.kill", kill)
     monkeypatch.setattr("announcer.child.handle.reap", kill)
     made = Speaker(SpeakerOptions(node_name="n1"), Process(), ndp=DeferredNdpResponder())
     ndp = made.state.announcers[1]

@@ -20,7 +20,8 @@ from tests.unit.speaker.boot_builders import decider, settled
 from tests.unit.speaker.booted import RUNNING, WAITING, Booted
 from tests.unit.speaker.builders import node, view
 
-ADDRESS, OTHER = ip_address("198.18.1.7"), ip_address("198.18.1.204")
+ADDRESS = ip_address("198.18.1.7")
+OTHER = ip_address("198.18.1.204")
 SERVICE = "default/s0"
 SERVERS = {f"n{number}": f"198.18.0.{number}" for number in (1, 2, 3)}
 UNREADY = replace(RUNNING, api_unready=True)
@@ -160,7 +161,7 @@ def test_the_journal_names_the_api_server_for_this_address_only():
         change = OwnerChange(
             address, (SERVICE,), owner=owner, previous=previous, reason="memberUpdated", owned_before=True
         )
-        return causes.of(change, lambda node: node == "n1")
+        return causes.attribute(change, lambda node: node == "n1")
 
     assert (cause(ADDRESS, "n1", "n2"), cause(OTHER, "n1", "n2")) == ("apiServerNotReady", "maintenance")
     causes.api_yield("n1", [])

@@ -147,13 +147,13 @@ def test_what_was_being_handed_over_when_the_lease_expired_is_handed_over_again(
     claims, told = made()
     owner_is(claims, "n1", None)
     owner_is(claims, "n2", "n1")
-    claims.changed(ClaimChanged(VIP, State.HANDING_OVER, Reason.NOT_OURS, b"n2"), 5.0)
+    claims.record_claim(ClaimChanged(VIP, State.HANDING_OVER, Reason.NOT_OURS, b"n2"), 5.0)
     told.take()
     claims.own_again()
     assert told.take() == [("own", {VIP}, True)]
-    claims.changed(ClaimChanged(VIP, State.ANNOUNCING, Reason.SILENCE, b""), 6.0)
+    claims.record_claim(ClaimChanged(VIP, State.ANNOUNCING, Reason.SILENCE, b""), 6.0)
     assert told.take() == [("hand_over", {VIP}, "n2")]
-    claims.changed(ClaimChanged(VIP, State.IDLE, Reason.TAKEN_OVER, b""), 7.0)
+    claims.record_claim(ClaimChanged(VIP, State.IDLE, Reason.TAKEN_OVER, b""), 7.0)
     claims.own_again()
     assert told.take() == []
 
@@ -164,7 +164,7 @@ def test_after_an_expired_lease_everything_is_wanted_again_and_who_leaves_offers
     told.take()
     claims.own_again()
     assert told.take() == [("own", {VIP}, False)], "nobody has announced it yet: it may be a stranger's"
-    claims.changed(ClaimChanged(VIP, State.ANNOUNCING, Reason.SILENCE, b""), 5.0)
+    claims.record_claim(ClaimChanged(VIP, State.ANNOUNCING, Reason.SILENCE, b""), 5.0)
     claims.own_again()
     claims.leave()
     assert told.take() == [("own", {VIP}, True), ("hand_over", {VIP}, None)]
@@ -174,27 +174,27 @@ def test_what_another_announces_is_no_strangers() -> None:
     claims, told = made()
     owner_is(claims, "n1", None)
     told.take()
-    claims.changed(ClaimChanged(VIP, State.HELD, Reason.OTHER_ASKS, b"n2"), 5.0)
+    claims.record_claim(ClaimChanged(VIP, State.HELD, Reason.OTHER_ASKS, b"n2"), 5.0)
     claims.own_again()
-    claims.changed(ClaimChanged(VIP, State.HELD, Reason.HOLDER_ANSWERS, b"n2"), 5.0)
+    claims.record_claim(ClaimChanged(VIP, State.HELD, Reason.HOLDER_ANSWERS, b"n2"), 5.0)
     claims.own_again()
     assert told.take() == [("own", {VIP}, False), ("own", {VIP}, True)]
 
 
 def test_lines_and_view_of_claims() -> None:
     claims, _ = made()
-    assert claims.changed(ClaimChanged(VIP, State.ASKING, Reason.WANTED, b""), 5.0) is None
-    held = claims.changed(ClaimChanged(VIP, State.HELD, Reason.HOLDER_ANSWERS, b"n2"), 5.0)
+    assert claims.record_claim(ClaimChanged(VIP, State.ASKING, Reason.WANTED, b""), 5.0) is None
+    held = claims.record_claim(ClaimChanged(VIP, State.HELD, Reason.HOLDER_ANSWERS, b"n2"), 5.0)
     assert held is not None
     assert (held.level, held.event) == ("info", "claimChanged")
     assert held.fields == {"ip": str(VIP), "state": "held", "reason": "holderAnswers", "holder": "n2"}
     assert claims.view(VIP) == ClaimView("held", "holderAnswers", "n2", 5.0, answering=False)
-    unproven = claims.changed(ClaimChanged(VIP, State.ASKING, Reason.LINK_NOT_PROVEN, b""), 5.0)
+    unproven = claims.record_claim(ClaimChanged(VIP, State.ASKING, Reason.LINK_NOT_PROVEN, b""), 5.0)
     assert unproven is not None
     assert unproven.level == "warning"
-    claims.changed(ClaimChanged(VIP, State.IDLE, Reason.NOT_OURS, b""), 5.0)
+    claims.record_claim(ClaimChanged(VIP, State.IDLE, Reason.NOT_OURS, b""), 5.0)
     assert claims.view(VIP) is None
-    foreign = claims.foreign(ForeignAnswer(VIP, bytes.fromhex("0200000000aa"), b"n2"))
+    foreign = claims.record_conflict(ForeignAnswer(VIP, bytes.fromhex("0200000000aa"), b"n2"))
     assert (
         foreign.fields["msg"] == "02:00:00:00:00:aa, the MAC of node n2, says by ARP that it has 198.18.1.0"
     )
@@ -209,7 +209,7 @@ def test_who_answers_for_an_ipv6_address_does_so_by_ndp() -> None:
         (Contest.NONE, "no speaker's MAC, says by NDP"),
         (Contest.OVER, "says no more by NDP"),
     ):
-        foreign = claims.foreign(STRANGER._replace(address=ip_address("2001:2::1"), contest=contest))
+        foreign = claims.record_conflict(STRANGER._replace(address=ip_address("2001:2::1"), contest=contest))
         assert said in str(foreign.fields["msg"])
 
 
@@ -244,46 +244,46 @@ def test_who_answers_for_an_ipv6_address_does_so_by_ndp() -> None:
 def test_whoever_else_has_an_address_is_called_what_it_is(
     event: ForeignAnswer, level: str, said: str
 ) -> None:
-    line = made()[0].foreign(event)
+    line = made()[0].record_conflict(event)
     assert (line.level, line.fields["msg"]) == (level, said)
 
 
 def test_a_speaker_with_another_secret_is_named_once_and_each_host_each_time() -> None:
     claims, _ = made()
     other = STRANGER._replace(who=Who.OTHER_RING)
-    assert [claims.repeats(other._replace(address=VIP + number)) for number in range(3)] == [
+    assert [claims.note_logged(other._replace(address=VIP + number)) for number in range(3)] == [
         False,
         True,
         True,
     ]
-    assert not any(claims.repeats(STRANGER) for _ in range(3))
+    assert not any(claims.note_logged(STRANGER) for _ in range(3))
 
 
 def test_who_else_uses_an_announced_address_is_shown_until_that_is_over() -> None:
     claims, _ = made()
     owner_is(claims, "n1", None)
-    claims.changed(ClaimChanged(VIP, State.ANNOUNCING, Reason.SILENCE, b""), 5.0)
+    claims.record_claim(ClaimChanged(VIP, State.ANNOUNCING, Reason.SILENCE, b""), 5.0)
 
     def mac() -> str:
         view = claims.view(VIP)
         assert view is not None
         return view.mac
 
-    claims.foreign(STRANGER._replace(who=Who.MEMBER, member=b"n2"))
+    claims.record_conflict(STRANGER._replace(who=Who.MEMBER, member=b"n2"))
     assert mac() == "", "a kernel that has it on lo"
-    claims.foreign(STRANGER._replace(contest=Contest.DEFENDED))
+    claims.record_conflict(STRANGER._replace(contest=Contest.DEFENDED))
     assert mac() == "02:00:00:00:00:aa"
-    claims.foreign(STRANGER._replace(contest=Contest.OVER))
+    claims.record_conflict(STRANGER._replace(contest=Contest.OVER))
     assert mac() == ""
 
 
 def test_a_conflict_that_is_reported_during_the_last_probes_ends_with_them() -> None:
     claims, _ = made()
     owner_is(claims, "n1", None)
-    claims.changed(ClaimChanged(VIP, State.ASKING, Reason.WANTED, b""), 5.0)
-    claims.foreign(STRANGER._replace(who=Who.OTHER_RING))
+    claims.record_claim(ClaimChanged(VIP, State.ASKING, Reason.WANTED, b""), 5.0)
+    claims.record_conflict(STRANGER._replace(who=Who.OTHER_RING))
     assert claims.in_conflict() == [VIP]
-    claims.changed(ClaimChanged(VIP, State.ANNOUNCING, Reason.SILENCE, b""), 5.1)
+    claims.record_claim(ClaimChanged(VIP, State.ANNOUNCING, Reason.SILENCE, b""), 5.1)
     assert not claims.in_conflict()
 
 
@@ -292,13 +292,13 @@ def test_an_address_that_stays_conflicted_is_told_of_once() -> None:
     mac = STRANGER.mac
     lines = []
     for _ in range(3):
-        claims.changed(ClaimChanged(VIP, State.ASKING, Reason.WANTED, b""), 5.0)
+        claims.record_claim(ClaimChanged(VIP, State.ASKING, Reason.WANTED, b""), 5.0)
         lines.append(
-            claims.changed(ClaimChanged(VIP, State.CONFLICTED, Reason.STRANGER_ANSWERS, b"", mac), 5.0)
+            claims.record_claim(ClaimChanged(VIP, State.CONFLICTED, Reason.STRANGER_ANSWERS, b"", mac), 5.0)
         )
     assert [line is not None for line in lines] == [True, False, False]
-    claims.changed(ClaimChanged(VIP, State.ANNOUNCING, Reason.SILENCE, b""), 9.0)
-    again = claims.changed(ClaimChanged(VIP, State.CONFLICTED, Reason.STRANGER_ANSWERS, b"", mac), 9.5)
+    claims.record_claim(ClaimChanged(VIP, State.ANNOUNCING, Reason.SILENCE, b""), 9.0)
+    again = claims.record_claim(ClaimChanged(VIP, State.CONFLICTED, Reason.STRANGER_ANSWERS, b"", mac), 9.5)
     assert again is not None
 
 
@@ -327,7 +327,7 @@ def test_since_when_a_claim_is_in_its_state() -> None:
     claims, _ = made()
 
     def since(state: State, reason: Reason, holder: bytes, now: float) -> float:
-        claims.changed(ClaimChanged(VIP, state, reason, holder), now)
+        claims.record_claim(ClaimChanged(VIP, state, reason, holder), now)
         view = claims.view(VIP)
         assert view is not None
         return view.since
@@ -345,7 +345,7 @@ def test_a_claim_that_does_not_allow_to_answer() -> None:
     claims, _ = made()
     assert not claims.silent(VIP), "without a ring there are no claims"
     for state in State:
-        claims.changed(ClaimChanged(VIP, state, Reason.WANTED, b""), 5.0)
+        claims.record_claim(ClaimChanged(VIP, state, Reason.WANTED, b""), 5.0)
         assert claims.silent(VIP) is (state in (State.ASKING, State.HELD, State.CONFLICTED))
 
 
@@ -370,7 +370,7 @@ def test_addresses_are_wanted_by_turn_and_another_turn_is_told_by_itself() -> No
         (9, "own", {vips[1], vips[3]}, False),
         (LAST_TURN, "own", {vips[0]}, False),
     ]
-    claims.changed(ClaimChanged(vips[0], State.ANNOUNCING, Reason.SILENCE, b""), 5.0)
+    claims.record_claim(ClaimChanged(vips[0], State.ANNOUNCING, Reason.SILENCE, b""), 5.0)
     claims.decided(offered((), (vips[0], 9), (vips[1], 9), moved=False), vips, lambda _: "n1")
     assert taken() == [(9, "own", {vips[0]}, True)]
     claims.own_again()
@@ -401,7 +401,7 @@ def test_a_holder_that_the_ring_has_never_met_has_the_name_of_its_node(
     for known, holder in ((False, "88450b08"), (True, "n4")):
         if known:
             claims.know("n4")
-        claims.changed(ClaimChanged(VIP, State.HELD, Reason.HOLDER_ANSWERS, name_hash("n4")), 5.0)
+        claims.record_claim(ClaimChanged(VIP, State.HELD, Reason.HOLDER_ANSWERS, name_hash("n4")), 5.0)
         assert claims.view(VIP) == ClaimView("held", "holderAnswers", holder, 5.0, answering=False)
 
 

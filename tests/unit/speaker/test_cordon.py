@@ -141,7 +141,8 @@ def test_a_speaker_follows_the_ring_through_a_rolling_update_and_back():
     own.decider.set_node(cordoned(builders.node("n1")))
     seen = []
     for kind in ("no flag", "flag", "no flag"):
-        members.update(other := view("n2", "198.18.0.12", meta=SAYS[kind]))
+        other = view("n2", "198.18.0.12", meta=SAYS[kind])
+        members.update(other)
         handler.heard(MemberUpdated(other))
         handler.update_mode()
         seen.append(own.decider.in_maintenance())

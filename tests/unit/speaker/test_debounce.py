@@ -65,6 +65,11 @@ def test_a_matter_that_had_ended_when_it_was_due_is_told_when_it_stands_again() 
     standing: Debouncer[str] = Debouncer()
     answers = [None, True]
     asked = []
+
+    def answer(now):
+        asked.append(now)
+        return answers.pop(0)
+
     for now in (0.0, SETTLED_S, SETTLED_S + 1, 2 * SETTLED_S + 1):
-        standing.tick({"a": None}, now, lambda _, now=now: asked.append(now) or answers.pop(0))
+        standing.tick({"a": None}, now, lambda _, now=now: answer(now))
     assert asked == [SETTLED_S, 2 * SETTLED_S + 1]

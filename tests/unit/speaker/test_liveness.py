@@ -68,8 +68,8 @@ def test_only_a_speaker_that_is_alone_probes_and_names_its_gateway():
     assert not liveness.document(table()).gateway
     liveness.probed(link_proven=True)
     company = table(view("n3", "198.18.0.3"))
-    assert (liveness.to_probe(company, 0.0), liveness.document(company).gateway) == (None, False)
-    assert [liveness.to_probe(table(), at) for at in (0.0, PROBE_GAP_S / 2, PROBE_GAP_S)] == [
+    assert (liveness.take_probe_target(company, 0.0), liveness.document(company).gateway) == (None, False)
+    assert [liveness.take_probe_target(table(), at) for at in (0.0, PROBE_GAP_S / 2, PROBE_GAP_S)] == [
         DEAD,
         None,
         DEAD,
@@ -119,7 +119,12 @@ async def test_all_requests_share_one_document_for_each_change(monkeypatch):
     read = []
     answers = set()
     document = Liveness.document
-    monkeypatch.setattr(Liveness, "document", lambda *given: read.append(1) or document(*given))
+
+    def count_and_read(*given):
+        read.append(1)
+        return document(*given)
+
+    monkeypatch.setattr(Liveness, "document", count_and_read)
     page = MembersPage(Liveness("n1", "b"), members, lambda _: None)
     first = msgspec.json.decode(await page.body({}), type=MemberList)
 

@@ -46,7 +46,8 @@ async def asked(tmp_path, monkeypatch):
 
 async def test_the_answers_are_those_of_a_speaker_that_watches_everything(asked):
     _, diagnose = asked
-    db, other = await diagnose("default/db"), await diagnose("default/other")
+    db = await diagnose("default/db")
+    other = await diagnose("default/other")
     assert (db.problem, db.type, db.ready_endpoints, db.endpoints) == ("notLoadBalancer", "ClusterIP", 2, 2)
     assert (other.problem, other.addresses, other.pools) == ("otherLoadBalancerClass", (str(VIP),), ("lan",))
     assert "another load balancer's" in other.notes[0]

@@ -195,12 +195,12 @@ def test_an_overload_that_follows_the_address_is_taken_back_and_kept():
 
 def test_the_journal_names_the_loss_and_no_failed_link():
     causes = Causes()
-    causes.eligibility("n1", full=True)
+    causes.record_eligibility("n1", full=True)
     for lossy, previous, owner, cause in (
         (True, "n1", "n2", "packetLoss"),
         (False, "n2", "n1", "packetLossOver"),
     ):
-        assert not causes.eligibility("n1", full=not lossy, lossy=lossy)
+        assert not causes.record_eligibility("n1", full=not lossy, lossy=lossy)
         change = OwnerChange(
             ip=ALONE,
             services=("default/web",),
@@ -209,4 +209,4 @@ def test_the_journal_names_the_loss_and_no_failed_link():
             reason="memberUpdated",
             owned_before=True,
         )
-        assert causes.of(change, lambda _: False) == cause
+        assert causes.attribute(change, lambda _: False) == cause

@@ -79,17 +79,17 @@ def test_a_conflict_has_a_series_while_it_lasts():
     made = state()
     claims = layer2(made).claims
     named = [{"ip": str(VIP), "service": "default/web"}]
-    claims.changed(ClaimChanged(VIP, State.CONFLICTED, Reason.STRANGER_ANSWERS, b"", MAC), 1.0)
+    claims.record_claim(ClaimChanged(VIP, State.CONFLICTED, Reason.STRANGER_ANSWERS, b"", MAC), 1.0)
     assert series(made, "vipring_address_conflict") == named
     # A gap during each new probe would restart the alert's timer.
-    claims.changed(ClaimChanged(VIP, State.ASKING, Reason.WANTED, b"", b""), 2.0)
+    claims.record_claim(ClaimChanged(VIP, State.ASKING, Reason.WANTED, b"", b""), 2.0)
     assert series(made, "vipring_address_conflict") == named
-    claims.changed(ClaimChanged(VIP, State.ANNOUNCING, Reason.SILENCE, b"", b""), 3.0)
-    claims.foreign(ForeignAnswer(VIP, MAC, b"", Who.PLAIN))
+    claims.record_claim(ClaimChanged(VIP, State.ANNOUNCING, Reason.SILENCE, b"", b""), 3.0)
+    claims.record_conflict(ForeignAnswer(VIP, MAC, b"", Who.PLAIN))
     assert series(made, "vipring_address_conflict") == []
-    claims.foreign(ForeignAnswer(VIP, MAC, b"", Who.HOST, Contest.DEFENDED))
+    claims.record_conflict(ForeignAnswer(VIP, MAC, b"", Who.HOST, Contest.DEFENDED))
     assert series(made, "vipring_address_conflict") == named
-    claims.foreign(ForeignAnswer(VIP, MAC, b"", Who.HOST, Contest.OVER))
+    claims.record_conflict(ForeignAnswer(VIP, MAC, b"", Who.HOST, Contest.OVER))
     assert series(made, "vipring_address_conflict") == []
 
 

@@ -51,7 +51,8 @@ def test_a_few_lost_syns_move_nothing(cluster_ip, lost_syns, withheld):
 
 
 def test_it_withdraws_the_routes_that_another_node_has():
-    shared, own = "198.18.2.1", "198.18.2.2"
+    shared = "198.18.2.1"
+    own = "198.18.2.2"
     made = decider((shared, "Cluster", EVERYWHERE), (own, "Local", ONLY_HERE))
     node = flushed(made, n2=RUNNING)
     assert [bool(made.offers(ip_address(each))) for each in (shared, own)] == [True, True]
@@ -75,7 +76,8 @@ def test_the_first_node_to_recover_has_no_hold_down():
 
 
 def test_an_address_that_only_this_node_can_announce_stays():
-    left, kept = ip_address("198.18.1.250"), ip_address("198.18.1.1")
+    left = ip_address("198.18.1.250")
+    kept = ip_address("198.18.1.1")
     made = decider(
         *((str(left - n), "Cluster", EVERYWHERE) for n in range(20)), (str(kept), "Local", ONLY_HERE)
     )

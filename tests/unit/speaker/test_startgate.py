@@ -28,7 +28,9 @@ class Rules(Taker):
 
 @pytest.mark.parametrize("prepared", [True, False])
 def test_held_batches_arrive_in_order_when_the_rules_are_ready_or_the_wait_is_over(prepared):
-    announcers = (wire := Taker(), rules := Rules())
+    wire = Taker()
+    rules = Rules()
+    announcers = (wire, rules)
     gate = StartGate(rules)
     for batch in (1, 2):
         gate.decided(announcers, batch)
@@ -43,7 +45,9 @@ def test_held_batches_arrive_in_order_when_the_rules_are_ready_or_the_wait_is_ov
 
 
 def test_the_gate_closes_again_when_the_first_configuration_needs_rules():
-    announcers = (wire := Taker(), rules := Rules())
+    wire = Taker()
+    rules = Rules()
+    announcers = (wire, rules)
     gate = StartGate(rules)
     for batch, rules.prepared in enumerate([True, False]):
         gate.decided(announcers, batch)
@@ -53,7 +57,8 @@ def test_the_gate_closes_again_when_the_first_configuration_needs_rules():
 
 
 def test_the_wait_does_not_run_out_while_the_relay_is_blocked():
-    announcers = (Taker(), rules := Rules())
+    rules = Rules()
+    announcers = (Taker(), rules)
     gate = StartGate(rules)
     rules.prepared = True
     rules.blocked = True

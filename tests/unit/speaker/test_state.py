@@ -45,7 +45,7 @@ def test_the_status_of_a_claim() -> None:
     made = state()
 
     def told(claim: State, reason: Reason, at: float, holder: bytes = b"", mac: bytes = b"") -> VipStatus:
-        layer2(made).claims.changed(ClaimChanged(VIP, claim, reason, holder, mac), at)
+        layer2(made).claims.record_claim(ClaimChanged(VIP, claim, reason, holder, mac), at)
         layer2(made).announced.claim_changed(VIP)
         return vip_status(VIP, made.decider, [layer2(made).status(VIP, made.wall)], made.wall)
 
@@ -74,7 +74,7 @@ def test_no_node_announces_what_its_claim_does_not_allow(claim: State) -> None:
     allowed = claim in (State.IDLE, *ANSWERING)
 
     def move(to: State) -> list[Notice]:
-        layer2(made).claims.changed(ClaimChanged(VIP, to, Reason.WANTED, b""), 2.0)
+        layer2(made).claims.record_claim(ClaimChanged(VIP, to, Reason.WANTED, b""), 2.0)
         return layer2(made).announced.claim_changed(VIP)
 
     move(State.ANNOUNCING)
@@ -232,14 +232,14 @@ def test_metrics_of_claims() -> None:
 
     nothing = dict.fromkeys(("idle", "asking", "announcing", "held", "handingOver", "conflicted"), 0.0)
     assert counted() == {**nothing, "idle": 1.0}
-    layer2(made).claims.changed(ClaimChanged(VIP, State.ASKING, Reason.WANTED, b""), 5.0)
+    layer2(made).claims.record_claim(ClaimChanged(VIP, State.ASKING, Reason.WANTED, b""), 5.0)
     assert counted() == {**nothing, "asking": 1.0}
-    layer2(made).claims.changed(ClaimChanged(VIP, State.HANDING_OVER, Reason.NOT_OURS, b"n2"), 5.0)
+    layer2(made).claims.record_claim(ClaimChanged(VIP, State.HANDING_OVER, Reason.NOT_OURS, b"n2"), 5.0)
     assert counted() == {**nothing, "handingOver": 1.0}
-    layer2(made).claims.changed(ClaimChanged(VIP + 1, State.HELD, Reason.HOLDER_ANSWERS, b"n2"), 5.0)
+    layer2(made).claims.record_claim(ClaimChanged(VIP + 1, State.HELD, Reason.HOLDER_ANSWERS, b"n2"), 5.0)
     assert counted() == {**nothing, "handingOver": 1.0, "held": 1.0}, "one more than is elected by now"
     for ip in (VIP, VIP + 1):
-        layer2(made).claims.changed(ClaimChanged(ip, State.IDLE, Reason.TAKEN_OVER, b""), 5.0)
+        layer2(made).claims.record_claim(ClaimChanged(ip, State.IDLE, Reason.TAKEN_OVER, b""), 5.0)
     assert counted() == {**nothing, "idle": 1.0}
 
 
@@ -247,8 +247,8 @@ def test_metrics_of_strangers_and_links() -> None:
     made = state()
     names = ("vipring_foreign_answers_total", "vipring_links_not_proven")
     assert [samples(made)[name, ()] for name in names] == [0, 0]
-    layer2(made).claims.foreign(ForeignAnswer(VIP, bytes.fromhex("0200000000aa"), b""))
-    layer2(made).claims.foreign(ForeignAnswer(VIP, bytes.fromhex("0200000000ab"), b"n2"))
+    layer2(made).claims.record_conflict(ForeignAnswer(VIP, bytes.fromhex("0200000000aa"), b""))
+    layer2(made).claims.record_conflict(ForeignAnswer(VIP, bytes.fromhex("0200000000ab"), b"n2"))
     layer2(made).facts.lost_links = {"eth0": ()}
     assert [samples(made)[name, ()] for name in names] == [2, 1]
 

@@ -45,7 +45,8 @@ def busy() -> SpeakerState:
 def test_the_brief_view_has_only_what_this_speaker_alone_knows() -> None:
     made = busy()
     made.peers.set_pod(pod("speaker-x", "n5", "198.18.0.15"))
-    full, brief = answer(made), answer(made, NotReady(Unready.LEAVING), view=BRIEF, service="/")
+    full = answer(made)
+    brief = answer(made, NotReady(Unready.LEAVING), view=BRIEF, service="/")
     own = [(vip.address, vip.ranking[:RANKED]) for vip in full.vips if vip.owner == "n1" or vip.announcing]
     assert [(vip.address, vip.ranking) for vip in brief.vips] == own
     assert 0 < len(own) < len(full.vips)
@@ -61,7 +62,8 @@ def test_the_brief_view_has_only_what_this_speaker_alone_knows() -> None:
 
 def test_the_table_has_the_owners_routes_and_problems_of_the_full_form() -> None:
     made = busy()
-    full, table = answer(made), answer(made, view=TABLE)
+    full = answer(made)
+    table = answer(made, view=TABLE)
     assert table.ring == full.ring
     assert {row.address: row.owner for row in table.addresses if row.elected} == {
         vip.address: vip.owner for vip in full.vips
@@ -85,7 +87,8 @@ def test_the_table_has_all_nodes_of_a_route_and_none_without_a_peer() -> None:
         made.decider.set_slice(piece(name, "n1"))
     while made.decider.pending:
         made.decider.take(3.0)
-    full, table = answer(made), answer(made, view=TABLE)
+    full = answer(made)
+    table = answer(made, view=TABLE)
     large = {
         row.address: table.node_sets[row.node_set] for row in table.addresses if row.node_set is not None
     }

@@ -16,7 +16,8 @@ def ticks(schedule, start, renewals):
     """The numbers of the renewals that need the main loop."""
     found = []
     for number in range(renewals):
-        if schedule.is_due(now := start + number * RENEW_S):
+        now = start + number * RENEW_S
+        if schedule.is_due(now):
             schedule.passed(now, had_input=False)
             found.append(number)
     return found

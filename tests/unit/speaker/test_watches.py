@@ -222,7 +222,8 @@ def test_a_new_resource_version_alone_causes_no_work(kind) -> None:
 
 
 def test_only_the_lists_of_nodes_and_pods_wait_longer_in_a_large_cluster(monkeypatch) -> None:
-    monkeypatch.setattr("speaker.watches.Reflector", reflector := Mock())
+    reflector = Mock()
+    monkeypatch.setattr("speaker.watches.Reflector", reflector)
     options = Mock(lb_class="", resets=False)
     KubernetesWatches(options=options, state=state(), rng=random.Random(1), put=Mock()).watches(Mock())
     assert [each.args[2] for each in reflector.call_args_list if each.kwargs.get("per_node")] == [Node, Pod]

@@ -51,7 +51,8 @@ def test_pauses_grow_up_to_the_connect_time(given, longest):
     for _ in range(20):
         session.refused("connection refused", now)
         pauses.append(session.next_deadline() - now)
-        session.handle_timer(now := session.next_deadline())
+        now = session.next_deadline()
+        session.handle_timer(now)
     assert 0.75 * longest <= pauses[-1] <= max(pauses) <= longest
 
 
@@ -161,7 +162,7 @@ async def test_which_edits_need_a_new_session(change, stays):
     before = replace(PEER, bfd=BfdProfile())
     router = PeerSession(before, "n1", rng=Random(1), on_news=print)
     after = replace(before, **change)
-    assert (router.takes(after), router.config) == (stays, after if stays else before)
+    assert (router.try_reconfigure(after), router.config) == (stays, after if stays else before)
 
 
 def test_a_local_as_makes_a_router_of_our_own_as_an_external_one():

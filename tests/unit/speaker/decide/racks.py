@@ -13,7 +13,8 @@ from tests.unit.speaker.builders import node, piece, service
 NODES = ("n1", "n2", "n3")
 WEB = "default/web"
 LAN, WAN, EDGE, OUTSIDE = map(ip_address, ("198.18.1.1", "198.18.2.1", "198.18.4.1", "198.19.9.9"))
-WAN6, HOP = ip_address("2001:2:0:2::1"), ip_address("198.18.0.100")
+WAN6 = ip_address("2001:2:0:2::1")
+HOP = ip_address("198.18.0.100")
 RACK_A, RACK_B = ((Selector((("rack", each),)),) for each in "ab")
 PEER = Peer(64512, 64500, ip_address("198.18.0.1"))
 FLOATING = edited(PEER, {"next_hops": NextHops(ip_network("198.18.0.0/24"), (HOP,))})

@@ -50,7 +50,8 @@ def test_a_batch_without_a_change_evaluates_no_address():
 
 
 def test_decisions_can_be_limited_to_a_protocol_or_an_ip_version():
-    arp, route = Offer(WEB, LAN, "lan", "layer2"), Offer(WEB, WAN6, "wan", "bgp")
+    arp = Offer(WEB, LAN, "lan", "layer2")
+    route = Offer(WEB, WAN6, "wan", "bgp")
     decisions = Decisions((), None, (), {arp: "notOwner", route: "serviceDeleted"})
     assert decisions.by("layer2").withdrawn == decisions.of(4).withdrawn == {arp: "notOwner"}
     assert decisions.by("bgp").withdrawn == decisions.of(6).withdrawn == {route: "serviceDeleted"}

@@ -70,7 +70,12 @@ def test_an_unchanged_cluster_is_not_scanned_again(monkeypatch):
     scan = unannounced.Unannounced()
     checked = []
     made.set_service(service("pending"))
-    monkeypatch.setattr(unannounced, "pooled_addresses", lambda _, key: checked.append(key) or [])
+
+    def note_check(_, key):
+        checked.append(key)
+        return []
+
+    monkeypatch.setattr(unannounced, "pooled_addresses", note_check)
     for now in range(3):
         scan.tick(made, (), now)
     assert checked == ["default/web"]
@@ -159,7 +164,8 @@ def test_one_summarised_slice_keeps_a_small_service_past_the_limit():
 def test_a_relay_works_only_with_a_proven_neighbour_on_each_segment():
     reporter = RelayReporter("n1")
     names = {b"1": "n1", b"2": "n2", b"3": "n3"}
-    reporter.proven, reports = frozenset({b"2"}), {"n3": RelayReport(frozenset({4}))}
+    reporter.proven = frozenset({b"2"})
+    reports = {"n3": RelayReport(frozenset({4}))}
     segments = [HopSegment(4, {b"4": "n4"}), HopSegment(4, names)]
     assert [reporter.report(segments, reports, now) for now in (100, 101)] == [
         RelayReport(),

@@ -72,10 +72,14 @@ def test_under_policy_local_its_address_follows_its_pods():
 def test_a_change_reads_only_the_changed_slice(monkeypatch):
     decider = spread()
     read = []
+    kind_of = slim.kind_of
+
+    def note_and_read(endpoint):
+        read.append(endpoint)
+        return kind_of(endpoint)
+
     for module in ("cluster.services.slim", "speaker.decide.views"):
-        monkeypatch.setattr(
-            f"{module}.kind_of", lambda each, real=slim.kind_of: read.append(each) or real(each)
-        )
+        monkeypatch.setattr(f"{module}.kind_of", note_and_read)
     decider.set_slice(full(0))
     settled(decider)
     assert 1000 <= len(read) < 1100

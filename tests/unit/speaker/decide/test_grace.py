@@ -24,7 +24,8 @@ from tests.resources import bgp, l2, peer, pool, sources
 from tests.unit.speaker.builders import VIP, node, piece, service
 from tests.unit.speaker.states import state
 
-OTHER, NEW = "198.18.9.0/24", "198.18.9.1"
+OTHER = "198.18.9.0/24"
+NEW = "198.18.9.1"
 ON_LAYER2 = {(str(VIP), "layer2")}
 
 
@@ -40,7 +41,8 @@ class Speaker:
         self.now = 0.0
         monkeypatch.setattr("speaker.watches.time", SimpleNamespace(monotonic=lambda: self.now))
         self.state = state()
-        self.decider = self.state.decider = Decider(node="n1", order=Order.CURRENT)
+        self.state.decider = Decider(node="n1", order=Order.CURRENT)
+        self.decider = self.state.decider
         options = SpeakerOptions(node_name="n1")
         self.feed = KubernetesWatches(
             options=options, state=self.state, rng=random.Random(1), put=lambda call: call()

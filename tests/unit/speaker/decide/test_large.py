@@ -29,6 +29,11 @@ def test_a_node_that_does_not_post_the_event_of_a_route_examines_few_others(monk
     hashed = []
     digest = order.digest
     (offer,) = decider.take(0.0).offered
-    monkeypatch.setattr(order, "digest", lambda *given: hashed.append(given) or digest(*given))
+
+    def note_and_hash(*given):
+        hashed.append(given)
+        return digest(*given)
+
+    monkeypatch.setattr(order, "digest", note_and_hash)
     assert decider.tells_of(offer) == 0
     assert 0 < len(hashed) < len(NODES) / 2

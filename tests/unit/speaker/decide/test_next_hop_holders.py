@@ -161,7 +161,8 @@ def reporter():
 
 
 def test_a_relay_is_reported_only_if_it_works_on_every_segment_of_the_ip_version():
-    silent, proven = HopSegment(4, {b"3": "n3"}), HopSegment(4, {b"2": "n2"})
+    silent = HopSegment(4, {b"3": "n3"})
+    proven = HopSegment(4, {b"2": "n2"})
     assert reporter().report([proven], WORKING, 0.0).versions == {4}
     assert reporter().report([silent, proven], WORKING, 0.0).versions == set()
 

@@ -52,7 +52,8 @@ def test_a_deleted_service_counts_as_one_without_labels():
 
 
 def test_the_labels_of_every_advertisement_and_preference_are_watched():
-    zone, fast = Selector((("zone", "a"),)), Selector((("fast", "yes"),))
+    zone = Selector((("zone", "a"),))
+    fast = Selector((("fast", "yes"),))
     advertisements = (
         BgpAdvertisement(node_selectors=RACK_A),
         Layer2Advertisement((zone,)),

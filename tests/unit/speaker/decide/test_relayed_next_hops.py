@@ -26,7 +26,8 @@ from speaker.ring.shell import meta
 from tests.unit.speaker.builders import node, piece, service
 
 NODES = ("n1", "n2", "n3", "n4")
-VIP, SIX = ip_address("198.18.2.7"), ip_address("2001:2:0:2::7")
+VIP = ip_address("198.18.2.7")
+SIX = ip_address("2001:2:0:2::7")
 HOPS = (ip_address("198.18.0.100"), ip_address("198.18.0.101"))
 PEER = Peer(64512, 64500, ip_address("198.18.0.1"), next_hops=NextHops(ip_network("198.18.0.0/24"), HOPS))
 PEER6 = Peer(

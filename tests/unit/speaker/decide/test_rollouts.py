@@ -24,7 +24,8 @@ def view(*endpoints, local=True):
     return ServiceView(WEB, (LAN,), local, endpoints)
 
 
-OLD, ROLLOUT = view(ready("old")), view(ending("old"), ready("new"))
+OLD = view(ready("old"))
+ROLLOUT = view(ending("old"), ready("new"))
 
 
 @pytest.mark.parametrize(

@@ -26,7 +26,9 @@ from tests.unit.speaker.builders import view
 from tests.unit.speaker.relay.common import GRACE_S
 from tests.unit.speaker.relay.simulated import ALIVE, DEAD, Cluster, Kernel, addresses_of, pod_ip
 
-API_PORT, POD_PORT, OWN_PORT = 6443, 8080, 40_000
+API_PORT = 6443
+POD_PORT = 8080
+OWN_PORT = 40_000
 RING_S = 0.4
 """The ring declares a member dead so long after it was last reached."""
 STEP_S = 0.1
@@ -101,7 +103,10 @@ class Partitioned(Cluster):
 
     def die(self, name):
         machine = self[name]
-        machine.powered, machine.kernel, machine.core, machine.decider = False, Kernel(), None, None
+        machine.powered = False
+        machine.kernel = Kernel()
+        machine.core = None
+        machine.decider = None
         self.members[name] = DEAD
 
     def boot(self, name):

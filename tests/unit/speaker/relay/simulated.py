@@ -312,7 +312,10 @@ class Cluster:
     def power_off(self, name):
         """The ring doubts the member after 0.1 s, and declares it dead after 0.35 s."""
         machine = self[name]
-        machine.powered, machine.kernel, machine.core, machine.decider = False, Kernel(), None, None
+        machine.powered = False
+        machine.kernel = Kernel()
+        machine.core = None
+        machine.decider = None
         machine.has_pods = False
         self.run(0.1)
         for each in self.running() if self.ring else ():

@@ -298,7 +298,8 @@ def booting(cluster, *, missing=(4, 6), elsewhere=(4, 6)):
 
 
 def test_a_booting_node_writes_no_state_before_kube_proxy_runs_in_every_version():
-    core = booting(cluster := started())
+    cluster = started()
+    core = booting(cluster)
     keep_whole(cluster, ALL[1:])
     for version in (4, 6):
         assert (core.kube_proxy.waiting, core.complete) == (True, False)
@@ -311,7 +312,8 @@ def test_a_booting_node_writes_no_state_before_kube_proxy_runs_in_every_version(
 
 
 def test_the_wait_for_kube_proxy_ends():
-    core = booting(cluster := started())
+    cluster = started()
+    core = booting(cluster)
     core.set_wait(cluster.now, held=False, expired=True)
     cluster.run(1)
     assert (core.kube_proxy.waiting, core.complete) == (False, True)
@@ -352,7 +354,8 @@ def test_a_node_that_does_not_know_of_its_pod_yet_lets_no_packet_skip_a_member()
     unaware = 0
     for late in ALL:
         cluster = Cluster(8)
-        cluster.set_service("web", VIP, on=(others := [each for each in ALL if each != late]), policy="Local")
+        others = [each for each in ALL if each != late]
+        cluster.set_service("web", VIP, on=others, policy="Local")
         cluster.start_all()
         decider = cluster[late].decider
         cluster[late].decider = Deaf()
@@ -379,6 +382,12 @@ def test_at_rest_all_neighbours_are_probed_in_one_wakeup():
         cluster.start(name)
         cluster.run(1.3)
     cluster.run(STEADY_S)
-    cluster.lost = lambda sender, probe: sender == "n1" and times.append((cluster.now, probe.address))
+
+    def note_probe(sender, probe):
+        if sender == "n1":
+            times.append((cluster.now, probe.address))
+        return False
+
+    cluster.lost = note_probe
     cluster.run(3 * STEADY_S)
     assert (len({at for at, _ in times}), len(set(times))) == (3, 3 * 6)

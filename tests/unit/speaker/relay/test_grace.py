@@ -111,7 +111,8 @@ def test_maps_wait_for_the_verdict_on_a_node_that_the_ring_has_lost():
     cluster = Cluster(4, simulated=["n1"])
     cluster.set_service("web", VIP, on=cluster.machines, spread=True)
     kernel = cluster.start_all()["n1"].kernel
-    cluster["n2"].powered, before = False, kernel.of(BucketMap)
+    cluster["n2"].powered = False
+    before = kernel.of(BucketMap)
     cluster.report("n2", DEAD)
     cluster.run(0.05)
     assert (kernel.of(BucketMap), kernel.avoided) == (before, set())
@@ -125,9 +126,13 @@ def test_the_firewall_is_tested_with_a_services_address_of_the_same_link():
     tested = set()
     cluster.set_service("far", ROUTED)
     cluster.set_service("near", VIP + 1, VIP)
-    cluster.lost = lambda _, probe: (
-        probe.kind is Kind.PROOF and tested.add((len(probe.address), probe.service))
-    )
+
+    def note_probe(_, probe):
+        if probe.kind is Kind.PROOF:
+            tested.add((len(probe.address), probe.service))
+        return False
+
+    cluster.lost = note_probe
     cluster.start_all()
     assert tested == {(4, VIP.packed), (16, None)}
 

@@ -42,9 +42,12 @@ def test_an_owner_that_returns_within_the_grace_period_is_awaited_until_it_is_pr
     cluster = serving(Partitioned(3, resets=False, grace_s=grace_s))
     owner, heir, _ = members(cluster)
     gaps = []
-    cluster.after_commit = lambda: (
-        owner in members(cluster, on=heir) or holds(cluster, heir) or gaps.append(cluster.now)
-    )
+
+    def note_gap():
+        if owner not in members(cluster, on=heir) and not holds(cluster, heir):
+            gaps.append(cluster.now)
+
+    cluster.after_commit = note_gap
     cluster.sides = {owner: 1}
     cluster.wait(silent_s)
     assert owner not in members(cluster, on=heir)
@@ -216,9 +219,13 @@ def test_slow_replies_do_not_prolong_a_grace_period(round_trip_s):
     cluster = serving(Partitioned(3, resets=False))
     delayed = []
     unreachable = cluster.lost
-    cluster.lost = lambda sender, probe: (
-        unreachable(sender, probe) or not delayed.append((cluster.now + round_trip_s, sender, probe))
-    )
+
+    def delay(sender, probe):
+        if not unreachable(sender, probe):
+            delayed.append((cluster.now + round_trip_s, sender, probe))
+        return True
+
+    cluster.lost = delay
     cluster.die("n3")
     cluster.report("n3", DEAD)
     for _ in range(600):

@@ -26,7 +26,8 @@ def ranked(address):
 
 
 ORDER = ranked(VIP)
-OWNER, BYSTANDER = ORDER[0], ORDER[-1]
+OWNER = ORDER[0]
+BYSTANDER = ORDER[-1]
 
 
 @pytest.fixture(autouse=True)
@@ -87,7 +88,9 @@ def test_a_returning_node_is_proven_before_its_group_uses_it():
     cluster.power_off(second)
     cluster.run(60)
     assert second not in probed(cluster, OWNER)
-    cluster[second].powered, cluster.lost, hops = True, proofs_to(second), set()
+    cluster[second].powered = True
+    cluster.lost = proofs_to(second)
+    hops = set()
     cluster.after_commit = lambda: hops.add(cluster[OWNER].kernel.via(VIP))
     cluster.report(second, ALIVE)
     cluster.run(30)
@@ -101,7 +104,8 @@ def test_a_rolling_update_keeps_the_group_whole():
     cluster = large(*ORDER[:4])
     keep_whole(cluster, ORDER[:4])
     for first in (0, 2):
-        restarted, stubs = ORDER[first : first + 2], ORDER[4 + first :: 4]
+        restarted = ORDER[first : first + 2]
+        stubs = ORDER[4 + first :: 4]
         for name in restarted + stubs:
             cluster.stop(name)
         cluster.run(1)

@@ -117,7 +117,7 @@ class Node:
 
     def count(self, *counts, announcing=False):
         for count in counts:
-            while not self.draining.count_is_due(self.now, in_maintenance=True):
+            while not self.draining.take_count_request(self.now, in_maintenance=True):
                 self.now += COUNT_S
             self.draining.counted(count, announcing=announcing)
         events = self.events
@@ -142,7 +142,7 @@ def test_a_dropped_event_is_posted_again_and_the_next_maintenance_starts_afresh(
     node.count(0, 0)
     node.accepts = True
     assert node.count(0) == ["connectionsEnded"]
-    assert not node.draining.count_is_due(node.now, in_maintenance=False)
+    assert not node.draining.take_count_request(node.now, in_maintenance=False)
     node.draining.counted(5, announcing=True)
     assert node.draining.connections is None
     assert node.count(0, 0) == ["connectionsEnded"]

@@ -355,7 +355,10 @@ def play(seed):
             case "heal":
                 cluster.sides = {node: 0 for node in cluster.sides if rng.random() < 0.3}
             case "power":
-                (cluster.die if cluster[name].powered else cluster.boot)(name)
+                if cluster[name].powered:
+                    cluster.die(name)
+                else:
+                    cluster.boot(name)
             case "reboot":
                 cluster.die(name)
                 cluster.mark(name)

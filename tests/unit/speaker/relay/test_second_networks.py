@@ -18,7 +18,8 @@ from tests.unit.speaker.relay.common import ALL, ROUTED, commits, to
 from tests.unit.speaker.relay.common import VIP as ON_ETH0
 from tests.unit.speaker.relay.simulated import ETH0, POOLS, Cluster
 
-VLAN, DOCKER = 7, 8
+VLAN = 7
+DOCKER = 8
 VIP = ip_address("198.19.100.200")
 PUBLIC = pool(name="public", addresses="198.19.100.200/29, 198.19.101.200/29")
 
@@ -199,6 +200,12 @@ def test_the_proof_s_source_is_local_to_no_neighbour(addressed, source):
     sources = set()
     cluster.set_service("next", VIP + 1, on=ALL)
     cluster.run(1)
-    cluster.lost = lambda sender, probe: sender == "n1" and probe.source and sources.add(probe.source)
+
+    def note_source(sender, probe):
+        if sender == "n1" and probe.source:
+            sources.add(probe.source)
+        return False
+
+    cluster.lost = note_source
     cluster.run(STEADY_S)
     assert sources == {ip_address(source).packed}

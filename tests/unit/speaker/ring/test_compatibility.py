@@ -152,7 +152,8 @@ def test_the_exclude_label_counts_only_where_every_speaker_holds_with_it() -> No
     assert ignored(NEW, flagged)
     assert ignored(NEW, pod("old", "quay.io/metallb/speaker:v0.13.7", ["--port=7472"]))
     assert not ignored(NEW, pod("later", "quay.io/metallb/speaker:v0.14.9", ["--port=7472"]))
-    today, released = says("current"), says("")
+    today = says("current")
+    released = says("")
     # A speaker of today says it itself, as soon as it is there.
     assert not ignored(flagged, members={})
     assert not ignored(flagged, members={"node-of-flagged": today})

@@ -27,7 +27,8 @@ def reminded_at(*states, running_until=200, seconds=140, network=""):
             if each is ALIVE or now < running_until:
                 pods.set_pod(pod(f"speaker-{n}", str(n), f"{network}{n}"))
         reminders.set_members(MemberTable("own", members), pods, now)
-        if reminders.take(now):
+        due = reminders.take(now)
+        if due:
             times.append(now)
     return times
 

@@ -26,7 +26,9 @@ from tests.seed import chosen_seed
 from tests.unit.speaker.builders import our_meta, pod
 
 QUICK = JoinTiming(api_sync_timeout_s=0.05, first_join_s=0.5, first_retry_s=0.05, rejoin_s=(0.05, 0.1))
-OWN, PEER, THIRD = "127.0.1.1", "127.0.1.2", "127.0.1.3"
+OWN = "127.0.1.1"
+PEER = "127.0.1.2"
+THIRD = "127.0.1.3"
 LOST = (IPv4Network("198.18.0.0/16"), IPv6Network("2001:2::/64"))
 
 

@@ -54,7 +54,7 @@ def test_one_line_tells_of_all_and_one_of_the_end() -> None:
     for address in many:
         reach.tried(address, tcp="timed out", udp=True, since=90.0, now=100.0)
     assert reach.is_due(100.0)
-    line = unreachable_line(reach.report(many, 100.0), node)
+    line = unreachable_line(reach.take_report(many, 100.0), node)
     assert (line.level, line.event, line.fields["count"]) == ("warning", "speakersNotReached", len(many))
     text = str(line.fields["msg"])
     assert text.startswith("node-10: TCP port 7946 cannot be reached (timed out), UDP can; node-11: ")
@@ -63,7 +63,7 @@ def test_one_line_tells_of_all_and_one_of_the_end() -> None:
     for address in many:
         reach.tried(address, tcp="", udp=True, since=110.0, now=110.0)
     assert reach.is_due(100.0 + AGAIN_S)
-    found = reach.report(many, 100.0 + AGAIN_S)
+    found = reach.take_report(many, 100.0 + AGAIN_S)
     assert found == []
     over = unreachable_line(found, node)
     assert (over.level, over.event) == ("info", "speakersReached")
@@ -74,5 +74,5 @@ def test_who_does_not_run_any_more_is_forgotten() -> None:
     reach = Reachability(7946)
     reach.tried(AT, tcp="timed out", udp=True, since=100.0, now=110.0)
     assert reach.failed() == {AT}
-    assert reach.report([], 110.0) is None
+    assert reach.take_report([], 110.0) is None
     assert reach.failed() == set()

@@ -94,12 +94,14 @@ def test_it_stays_with_the_only_pod_and_beside_metallb(policy, plain):
 
 
 def test_the_prefixes_have_the_blocked_addresses_and_no_other():
-    print(f"VIPRING_SEED={(seed := chosen_seed())}")
+    seed = chosen_seed()
+    print(f"VIPRING_SEED={seed}")
     rng = random.Random(seed)
     ring = Ring(addresses=20)
     every = [VIP + each for each in range(20)]
     for count in range(1, 21):
-        ring.block("n1", addresses=(blocked := rng.sample(every, count)))
+        blocked = rng.sample(every, count)
+        ring.block("n1", addresses=blocked)
         ring.run(1)
         assert {each for each in every if any(each in lost for lost in ring.nodes["n1"].lost)} == set(blocked)
 

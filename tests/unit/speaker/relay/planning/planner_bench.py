@@ -74,7 +74,8 @@ class Bench(Cluster):
         self.restart(**options)
 
     def restart(self, **options):
-        self.planner, self.rules = Planner(self.view, **options), Rules()
+        self.planner = Planner(self.view, **options)
+        self.rules = Rules()
         self.planner.set_segments(self.segments, self.segments, {})
         self.lose()
 

@@ -13,8 +13,12 @@ from tests.unit.speaker.relay.planning.planner_bench import Rules, dead
 from tests.unit.speaker.relay.simulated import endpoint, pod_ip
 
 POD = pod_ip("n2")
-LIVE, LOST, LOST_TOO, SIX = endpoint("n1"), endpoint("n2"), endpoint("n3"), endpoint("n1", "2001:2::9")
-DEAD, IN_GRACE = dead("n2", "n3"), dead("n2", "n3", in_grace=["n2"])
+LIVE = endpoint("n1")
+LOST = endpoint("n2")
+LOST_TOO = endpoint("n3")
+SIX = endpoint("n1", "2001:2::9")
+DEAD = dead("n2", "n3")
+IN_GRACE = dead("n2", "n3", in_grace=["n2"])
 SILENT = dead(avoided=["n2"], in_grace=["n2"])
 UNHEARD = dead(avoided=["n2"])
 EVERY_RULE = {Avoided, Dropped, Rejected}

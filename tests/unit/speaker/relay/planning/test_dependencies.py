@@ -12,7 +12,9 @@ from tests.unit.speaker.relay.common import VIP, VIP6
 NODES = frozenset({"n1", "n2", "n3", "owner", "target", "host"})
 OTHERS = NODES - {"n1"}
 TARGETS = frozenset({"n1", "target"})
-LAYER2, BGP, BGP_ELSEWHERE = GroupRule("", SMALL), GroupRule("", LARGE), GroupRule("", LARGE, OTHERS)
+LAYER2 = GroupRule("", SMALL)
+BGP = GroupRule("", LARGE)
+BGP_ELSEWHERE = GroupRule("", LARGE, OTHERS)
 CASES = [
     # The rule, the shortlist with the next hop last, the owner, the spreading, and the expected peers.
     (None, "n1 n2", None, None, ""),
@@ -48,7 +50,9 @@ def tracker():
 
 
 def test_the_dependencies_are_those_of_the_addresses_whose_packets_arrive_now():
-    (found, apply), state, before = tracker(), {}, set()
+    (found, apply) = tracker()
+    state = {}
+    before = set()
     for pair in product(CASES, CASES):
         for address, case in zip((VIP, VIP6), pair, strict=True):
             repeated = state.get(address) == case

@@ -23,12 +23,14 @@ class Index(Namespaces):
             self.bench.set_service(f"s{int(address)}", address, on=on, namespace=namespace, ports=ports)
         self.bench.decide()
         views = [each for each in self.bench.view.cluster_views(address) if each.key.split("/")[0] in hosts]
-        work = self.set_address(address.packed, views, commands := [], 0.0)
+        commands = []
+        work = self.set_address(address.packed, views, commands, 0.0)
         self.rules.apply(commands)
         return work
 
     def work(self, limit=10**6):
-        work = self.step(limit, commands := [], 0.0)
+        commands = []
+        work = self.step(limit, commands, 0.0)
         self.rules.apply(commands)
         return work
 

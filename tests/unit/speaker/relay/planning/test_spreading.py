@@ -134,11 +134,15 @@ def test_after_any_history_every_address_has_its_maps_or_all_slots_are_in_use(mo
         links = rng.sample([each for each in LINKS if each.version == address.version], rng.randrange(3))
         rule = rng.choice([None, *map(weighted, range(1, 5))])
         maps.set(address, rule, rng.choice("ab"), links)
-        (lingering.discard if rule else lingering.add)(address)
+        if rule:
+            lingering.discard(address)
+        else:
+            lingering.add(address)
         rule = (rule or state.get(address, [None])[0]) if links else None
         state[address] = rule, links if rule else []
         if rng.random() < 0.2:
-            maps.set_proven(proven(nodes := ["n1", *rng.sample(ALL, 3)], LINKS))
+            nodes = ["n1", *rng.sample(ALL, 3)]
+            maps.set_proven(proven(nodes, LINKS))
         if rng.random() < 0.3:
             continue
         maps.work(rng.choice([0, 1, 12, sys.maxsize]))

@@ -13,7 +13,10 @@ from speaker.relay.probing.targets import RETRY_S
 from speaker.relay.topology import Link, NodeAddresses
 
 ALIVE, SUSPECT, DEAD, LEFT = MemberState
-LAN, LAN6, SECOND, THIRD = Link(2, 4), Link(2, 6), Link(3, 4), Link(4, 4)
+LAN = Link(2, 4)
+LAN6 = Link(2, 6)
+SECOND = Link(3, 4)
+THIRD = Link(4, 4)
 PREFIXES = {LAN: "198.18.0.1/23", LAN6: "2001:2::1/64", SECOND: "198.18.2.1/23", None: "198.19.0.1/23"}
 SEGMENTS = [
     LocalSegment(link.interface, f"eth{link.interface}", ip_interface(text))
@@ -160,7 +163,11 @@ class Network:
         self._follow()
         while outputs := self._take_outputs():
             self.changes += [each for each in outputs if not isinstance(each, Probe)]
-            replies = [each for each in outputs if isinstance(each, Probe) and self._send(each)]
+            replies = []
+            for probe in (output for output in outputs if isinstance(output, Probe)):
+                answered = self._send(probe)
+                if answered:
+                    replies.append(probe)
             for each in replies:
                 (self.pods if each.endpoint else self.probes).receive_reply(each, self.now)
                 self.pods.follow(self.now)

@@ -72,7 +72,7 @@ class Records(NodeRecords):
         self.member_changed("n1", now, alive=True)
         return self
 
-    def has_no_speaker(self):
+    def loses_its_speaker(self):
         self.members.present.discard("n1")
         self.members.speakers -= {"n1"}
         return self
@@ -235,7 +235,8 @@ def test_a_period_without_a_silent_address_needs_no_last_pings_and_no_majority(r
 )
 def test_only_a_lossy_member_that_cannot_relay_gets_more_time(records, state, lossy, member, extended):
     records.relay_probes_failed(records.n2, 100)
-    records.n2.state, records.n2.loss = state, Loss(until=200) if lossy else Loss()
+    records.n2.state = state
+    records.n2.loss = Loss(until=200) if lossy else Loss()
     records.members.present &= {"n2"} if member else set()
     grace = records.pings(105, 1, records.n2).of("n2").grace
     assert (grace and grace.until) == (105.5 if extended else None)
@@ -351,7 +352,7 @@ def test_a_speaker_that_returns_2_s_after_its_node_shows_a_boot(records, back, n
     [
         (lambda records: records.dies().answers(200), 500),
         (lambda records: records.dies().answers(200).joins_ring(210).answers(220, PROVEN), 330),
-        (lambda records: records.has_no_speaker().falls_silent().answers(200), 260),
+        (lambda records: records.loses_its_speaker().falls_silent().answers(200), 260),
     ],
     ids=["speaker-missing", "speaker-back", "no-speaker"],
 )
@@ -369,7 +370,7 @@ def test_old_pods_are_avoided_for_a_limited_time(records, boot, until):
 
 @pytest.mark.parametrize(("now", "state"), [(109.9, NodeState.REACHABLE), (110, NodeState.RETURNING)])
 def test_a_node_without_a_speaker_has_rebooted_only_after_10_s(records, now, state):
-    assert records.has_no_speaker().falls_silent().pings(105).answers(now).state is state
+    assert records.loses_its_speaker().falls_silent().pings(105).answers(now).state is state
 
 
 @pytest.mark.parametrize(
@@ -377,14 +378,14 @@ def test_a_node_without_a_speaker_has_rebooted_only_after_10_s(records, now, sta
     [(None, NodeState.REACHABLE), (191, NodeState.REACHABLE), (190, NodeState.RETURNING)],
 )
 def test_the_time_of_an_isolation_does_not_count_for_that(records, majority_at, state):
-    records.has_no_speaker().falls_silent().majority_answers(100, False)
+    records.loses_its_speaker().falls_silent().majority_answers(100, False)
     if majority_at:
         records.majority_answers(majority_at, True)
     assert records.answers(200).state is state
 
 
 def test_a_link_that_flaps_during_a_boot_does_not_end_the_avoidance(records):
-    records.has_no_speaker().falls_silent().answers(200).falls_silent(201)
+    records.loses_its_speaker().falls_silent().answers(200).falls_silent(201)
     assert (records.state, records.next_deadline()) == (NodeState.SILENT, None)
     assert records.answers(202).state is NodeState.RETURNING
 
@@ -470,7 +471,8 @@ def test_the_first_answer_of_a_node_outside_the_ring_can_show_that_it_hangs(reco
 
 
 def test_the_results_say_which_avoided_nodes_have_answered_and_have_no_speaker(records):
-    records.n2_other.answered_at = records.n1.answered_at = -math.inf
+    records.n2_other.answered_at = -math.inf
+    records.n1.answered_at = -math.inf
     records.dies().members.present.clear()
     records.members.speakers -= {"n2"}
     found = records.falls_silent(target=records.n2).falls_silent(target=records.n2_other).results()

@@ -269,4 +269,8 @@ def test_the_second_network_to_fail_takes_as_many_misses_as_the_first():
         for misses in range(1, pathproofs.MISSES + 1):
             paths.sent()
             assert paths.count_misses() == (misses == pathproofs.MISSES)
-    assert [paths.answered(each) for each in ([SECOND], [SECOND, THIRD], [THIRD])] == [True, True, False]
+    assert [paths.record_answers(each) for each in ([SECOND], [SECOND, THIRD], [THIRD])] == [
+        True,
+        True,
+        False,
+    ]

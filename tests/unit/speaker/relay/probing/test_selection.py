@@ -85,7 +85,8 @@ def test_the_sample_replaces_nodes_that_are_deleted_or_lose_their_speaker():
     assert len(network.probed) == SAMPLE + 1
     network.report(LEFT, second)
     assert len(network.probed) == SAMPLE + 2
-    network.set_nodes(**{third: None, (idle := min({*network.idle} - network.probed)): None})
+    idle = min({*network.idle} - network.probed)
+    network.set_nodes(**{third: None, idle: None})
     assert len(network.probed) == SAMPLE + 3
     assert network.relaying == {*network.names} - {third, idle}
 
@@ -121,7 +122,8 @@ def test_the_needs_for_which_a_members_new_state_starts_probes(states, needs):
 def test_a_new_node_that_is_needed_must_pass_a_relay_probe(need):
     network = Large()
     network.report(ALIVE, "n200")
-    network.needed[need] |= {"n200", old := network.idle[0]}
+    old = network.idle[0]
+    network.needed[need] |= {"n200", old}
     network.set_nodes(n200=node("n200"))
     assert (network.states("n200"), network.relaying) == ({State.PROBING}, {*network.names})
     assert (old in network.probed) == (need == "always")
@@ -173,7 +175,8 @@ def test_one_silent_speaker_that_was_never_seen_ends_the_trust_in_all_of_them(si
 def test_probes_end_when_nothing_needs_them_but_not_for_a_failing_member():
     network = Large(links=DUAL)
     network.probes.set_paths({SECOND: LAN, THIRD: LAN}, network.now)
-    _, half, no_relay, filtering, avoided, dead = nodes = network.idle[:6]
+    nodes = network.idle[:6]
+    _, half, no_relay, filtering, avoided, dead = nodes
     network.need_briefly(*nodes)
     network.needed["while_down"] |= {avoided, nodes[0]}
     network.lost = {address(half, LAN6), (no_relay, Kind.PROOF), (filtering, CLIENTS[THIRD])}
@@ -291,7 +294,8 @@ def test_an_assumption_does_not_show_that_a_link_works():
 
 @pytest.mark.parametrize("firewall", [False, True])
 def test_a_node_that_was_not_probed_is_dead_only_if_it_would_have_answered_until_now(firewall):
-    member, left, long_dead, unseen = nodes = Large().idle[:4]
+    nodes = Large().idle[:4]
+    member, left, long_dead, unseen = nodes
     network = Large(unseen=[unseen], lost=names(ALL_UP_TO) if firewall else nodes)
     network.report(LEFT, left)
     network.report(DEAD, long_dead)
