@@ -85,7 +85,7 @@ def unreachable_line(found: Sequence[UnreachableSpeaker], name: Callable[[str], 
     """Build the log line that lists the unreachable speakers, if any. `name` maps an IP address to its node."""
     if not found:
         return Line("info", "speakersReached", {"msg": "every speaker that runs can be reached again"})
-    texts = [f"{name(one.address)}: {one.problem}" for one in found[:NAMED]]
+    texts = [f"{name(speaker.address)}: {speaker.problem}" for speaker in found[:NAMED]]
     if len(found) > NAMED:
         texts.append(f"and {len(found) - NAMED} more")
     return Line("warning", "speakersNotReached", {"count": len(found), "msg": "; ".join(texts)})

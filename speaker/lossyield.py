@@ -85,12 +85,15 @@ class LossYield:
         ring_address = ip_address(own)
         election = decider.election
         moving = [
-            each
-            for each in decider.owned()
-            if decider.users(each) and is_yielded(election, each, state.node, takers)
+            address
+            for address in decider.owned()
+            if decider.users(address) and is_yielded(election, address, state.node, takers)
         ]
         return (
             bool(moving)
-            and all(relay.hands_over(each, election.ranking(each).nodes[:2], ring_address) for each in moving)
+            and all(
+                relay.hands_over(address, election.ranking(address).nodes[:2], ring_address)
+                for address in moving
+            )
             and self._left_to(takers) is not None
         )

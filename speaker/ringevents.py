@@ -227,11 +227,11 @@ class RingEventHandler:
         if self.ring is None or self.leaving:
             return
         decider = self._state.decider
-        reports = [each.blocked() for each in self._state.responders]
-        if (revision := sum(each.revision for each in reports)) != self._blocked_revision:
+        reports = [responder.blocked() for responder in self._state.responders]
+        if (revision := sum(report.revision for report in reports)) != self._blocked_revision:
             self._blocked_revision = revision
             blocked: dict[bytes, list[Address]] = {}
-            for address in (address for each in reports for address in each.addresses):
+            for address in (address for report in reports for address in report.addresses):
                 if (pool := decider.pool_of(address)) is not None:
                     blocked.setdefault(pool_hash(pool.name, address.version), []).append(address)
             self._yielding.set_blocked(blocked)

@@ -181,7 +181,7 @@ class ServiceEvents:
 
     def record_on_peer(self, name: str, kind: str, reason: str, message: str) -> bool:
         """Record an Event on a BGPPeer. Return False if it will not be posted, as with a ConfigMap's peer."""
-        about = next((each for each in self._peers() if each.name == name), None)
+        about = next((peer for peer in self._peers() if peer.name == name), None)
         return (
             about is not None
             and self.recorder is not None
@@ -191,6 +191,6 @@ class ServiceEvents:
 
 def note_on(state: SpeakerState, offer: Offer) -> str:
     """Return the end of the Event `nodeAssigned` for an address that clients may not reach, or else an empty text."""
-    subnets = [subnet for each in state.responders for subnet in each.facts.subnets]
+    subnets = [subnet for responder in state.responders for subnet in responder.facts.subnets]
     note = placement_note(state.decider, offer.service, offer.ip, subnets)
     return f". {note}" if note else ""

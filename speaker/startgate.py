@@ -43,7 +43,7 @@ class StartGate:
         """
         if self._held or not (self._gave_up or self._prepared()):
             self._held.append(decisions)
-        takers = (each for each in announcers if not self._held or each is self._relay)
+        takers = (announcer for announcer in announcers if not self._held or announcer is self._relay)
         outputs: list[Output] = []
         for announcer in takers:
             outputs += announcer.decided(decisions)
@@ -64,7 +64,7 @@ class StartGate:
         held = self._held
         self._held = []
         self._until = None
-        waiting = [each for each in announcers if each is not self._relay]
+        waiting = [announcer for announcer in announcers if announcer is not self._relay]
         outputs: list[Output] = []
         for decisions in held:
             for announcer in waiting:

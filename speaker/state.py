@@ -237,20 +237,20 @@ class SpeakerState:
 
     def advertisers(self) -> list[Advertiser]:
         """Return the announcers that advertise addresses by ARP, NDP or BGP."""
-        return [each for each in self.announcers if isinstance(each, Advertiser)]
+        return [announcer for announcer in self.announcers if isinstance(announcer, Advertiser)]
 
     def listeners(self) -> list[Listener]:
         """Return the announcers that must be notified of changes in the ring's membership."""
-        return [each for each in self.announcers if isinstance(each, Listener)]
+        return [announcer for announcer in self.announcers if isinstance(announcer, Listener)]
 
     def gateway_path(self, now: float) -> PathQuality | None:
         """Return how well the default gateway on the ring's interface has recently answered, if that is known."""
-        paths = (each.gateway_path(now) for each in self.responders)
+        paths = (responder.gateway_path(now) for responder in self.responders)
         return next(filter(None, paths), None)
 
     def on_wire(self) -> set[Address]:
         """Every address that this node announces."""
-        return {address for each in self.advertisers() for address in each.announced.addresses()}
+        return {address for advertiser in self.advertisers() for address in advertiser.announced.addresses()}
 
     def why_not_healthy(self, now: float) -> str | None:
         """Return an error message if the main loop has stalled, else None."""
@@ -284,9 +284,12 @@ class SpeakerState:
             members=sorted_members([self._member(view) for view in views]),
             outsiders=tuple(
                 OutsiderStatus(
-                    self.peers.node_at(one.address) or "", one.address, one.problem, self.wall(one.since)
+                    self.peers.node_at(outsider.address) or "",
+                    outsider.address,
+                    outsider.problem,
+                    self.wall(outsider.since),
                 )
-                for one in outsiders
+                for outsider in outsiders
             ),
             order=str(self.mode.order),
             order_reason=self.mode.because,
@@ -380,13 +383,15 @@ class StatusPage:
         decider = self._state.decider
         advertisers = state.advertisers()
         if self._view:
-            advertisers = [each for each in advertisers if each.protocol not in ANYCAST]
-            addresses = set(decider.owned()).union(*(each.announced.addresses() for each in advertisers))
+            advertisers = [advertiser for advertiser in advertisers if advertiser.protocol not in ANYCAST]
+            addresses = set(decider.owned()).union(
+                *(advertiser.announced.addresses() for advertiser in advertisers)
+            )
         else:
             addresses = {*decider.in_use(), *decider.addresses()}
         for address in sorted(addresses, key=by_number):
             if self._key is None or self._key in decider.users(address):
-                wires = [each.status(address, state.wall) for each in advertisers]
+                wires = [advertiser.status(address, state.wall) for advertiser in advertisers]
                 if decider.is_elected(address):
                     vip = vip_status(address, decider, wires, state.wall, state.is_lossy, state.api_yielded)
                     self._vips.append(briefly(vip) if self._view else vip)
@@ -425,14 +430,14 @@ class StatusPage:
         decider = self._state.decider
         addresses = decider.spread_addresses() if self._key is None else decider.announced_for(self._key)
         if self._view == BRIEF:
-            addresses = [each for each in addresses if decider.offers(each)]
+            addresses = [address for address in addresses if decider.offers(address)]
         for address, planned in planned_shares(decider, addresses):
             shares, why = self._state.relay.shares(address)
             announced = bool(decider.offers(address))
-            written = tuple((name, *each.items()) for name, each in shares.items())
+            written = tuple((name, *by_node.items()) for name, by_node in shares.items())
             alike = address.version, announced, why, written, tuple(planned)
             if alike not in self._spread:
-                copied = {name: dict(each) for name, each in shares.items()}
+                copied = {name: dict(by_node) for name, by_node in shares.items()}
                 self._spread[alike] = SpreadStatus((), announced, copied, why), planned, []
             self._spread[alike][2].append(str(address))
             yield
@@ -448,7 +453,7 @@ class StatusPage:
             if document.relay is not None:
                 found = with_neighbours(found, planned, document.node, document.relay)
             if self._view == BRIEF and found.shares and not (found.not_spread or found.unreached):
-                found = replace(found, addresses=tuple(each for each in addresses if each in owned))
+                found = replace(found, addresses=tuple(address for address in addresses if address in owned))
             if found.addresses:
                 yield found
 
@@ -483,7 +488,7 @@ class StatusPage:
             unserved=tuple(self._unserved),
             past_limits=self._past_limits,
             undone=state.undone(),
-            node_sets=tuple(tuple(sorted(each)) for each in self._node_sets),
+            node_sets=tuple(tuple(sorted(nodes)) for nodes in self._node_sets),
         )
         for announcer in state.announcers:
             document = announcer.add_status(document, state.wall)

@@ -705,14 +705,16 @@ def with_neighbours(
 
     `planned` are the nodes that should get a share of the connections, and `node` is this node's name.
     """
-    others = [each for each in relay.neighbours if each.node in planned and each.node != node]
+    others = [
+        neighbour for neighbour in relay.neighbours if neighbour.node in planned and neighbour.node != node
+    ]
     if not others:
         return spread
-    if not any(each.interface for each in relay.neighbours):
+    if not any(neighbour.interface for neighbour in relay.neighbours):
         return msgspec.structs.replace(spread, not_spread="no other Node has an address on the same segment")
     version = ":" in spread.addresses[0]
-    failing = (each for each in others if each.interface and each.state == "alive")
-    unreached = sorted({each.node for each in failing if (":" in each.address) == version})
+    failing = (neighbour for neighbour in others if neighbour.interface and neighbour.state == "alive")
+    unreached = sorted({neighbour.node for neighbour in failing if (":" in neighbour.address) == version})
     return msgspec.structs.replace(spread, unreached=tuple(unreached))
 
 

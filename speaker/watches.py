@@ -266,7 +266,7 @@ class KubernetesWatches:
             self.own_pod.set_pod(change.obj)
             value = self._drill.read_request(change.obj)
             if value is not None:
-                end(value, [each.pid for each in self._state.responders])
+                end(value, [responder.pid for responder in self._state.responders])
             self._on_pods()
 
     def take_reading(self, reading: Reading) -> None:

@@ -294,7 +294,9 @@ class Bgp(Announcer, Advertiser):
     @override
     def add_status(self, document: SpeakerStatus, wall: Callable[[float], str]) -> SpeakerStatus:
         """Add the BGP sessions, and the IP versions that they can carry, to the /status document."""
-        versions = tuple(each for each in (4, 6) if any(one.carries(each) for one in self.routers.values()))
+        versions = tuple(
+            version for version in (4, 6) if any(router.carries(version) for router in self.routers.values())
+        )
         return msgspec.structs.replace(document, peers=tuple(self.peers(wall)), routed_versions=versions)
 
     @override

@@ -182,8 +182,8 @@ class BfdMonitor:
             log.warning("bfdProblem", peer=name, error=report.problem)
 
 
-def _same_place(one: Peer, other: Peer) -> bool:
-    return (one.peer_address, one.interface, one.vrf) == (other.peer_address, other.interface, other.vrf)
+def _same_place(peer: Peer, other: Peer) -> bool:
+    return (peer.peer_address, peer.interface, peer.vrf) == (other.peer_address, other.interface, other.vrf)
 
 
 def _key(router: PeerSession) -> Key | None:

@@ -24,54 +24,58 @@ def _count(messages: Mapping[Kind, int], name: str) -> int:
 
 
 _GAUGES: Final[tuple[tuple[str, str, Callable[[PeerSession], float]], ...]] = (
-    ("session_up", "1 while the BGP session is established.", lambda one: one.state == ESTABLISHED),
+    ("session_up", "1 while the BGP session is established.", lambda report: report.state == ESTABLISHED),
     (
         "announced_prefixes_total",
         "Prefixes currently advertised to the peer.",
-        lambda one: len(one.advertised),
+        lambda report: len(report.advertised),
     ),
     (
         "pending_prefixes_total",
         "Prefixes that should be advertised to the peer, including those already sent.",
-        lambda one: len(one.wanted) - len(one.not_advertised),
+        lambda report: len(report.wanted) - len(report.not_advertised),
     ),
 )
 _COUNTERS: Final[tuple[tuple[str, str, Callable[[PeerSession], float]], ...]] = (
-    ("updates_total", "UPDATE messages sent.", lambda one: _count(one.sent, "UPDATE")),
-    ("updates_total_received", "UPDATE messages received.", lambda one: _count(one.received, "UPDATE")),
-    ("opens_sent", "OPEN messages sent.", lambda one: _count(one.sent, "OPEN")),
-    ("opens_received", "OPEN messages received.", lambda one: _count(one.received, "OPEN")),
-    ("notifications_sent", "NOTIFICATION messages sent.", lambda one: _count(one.sent, "NOTIFICATION")),
-    ("keepalives_sent", "KEEPALIVE messages sent.", lambda one: _count(one.sent, "KEEPALIVE")),
-    ("keepalives_received", "KEEPALIVE messages received.", lambda one: _count(one.received, "KEEPALIVE")),
-    ("total_sent", "Messages sent.", lambda one: one.sent.total()),
-    ("total_received", "Messages received.", lambda one: one.received.total()),
+    ("updates_total", "UPDATE messages sent.", lambda report: _count(report.sent, "UPDATE")),
+    ("updates_total_received", "UPDATE messages received.", lambda report: _count(report.received, "UPDATE")),
+    ("opens_sent", "OPEN messages sent.", lambda report: _count(report.sent, "OPEN")),
+    ("opens_received", "OPEN messages received.", lambda report: _count(report.received, "OPEN")),
+    ("notifications_sent", "NOTIFICATION messages sent.", lambda report: _count(report.sent, "NOTIFICATION")),
+    ("keepalives_sent", "KEEPALIVE messages sent.", lambda report: _count(report.sent, "KEEPALIVE")),
+    (
+        "keepalives_received",
+        "KEEPALIVE messages received.",
+        lambda report: _count(report.received, "KEEPALIVE"),
+    ),
+    ("total_sent", "Messages sent.", lambda report: report.sent.total()),
+    ("total_received", "Messages received.", lambda report: report.received.total()),
 )
 
 
 _BFD: Final[tuple[tuple[str, str, Callable[[SessionReport], float]], ...]] = (
-    ("control_packet_input", "Control packets received.", lambda one: one.received),
-    ("control_packet_output", "Control packets sent.", lambda one: one.sent),
-    ("session_up_events", "Times the BFD session came up.", lambda one: one.ups),
-    ("session_down_events", "Times the BFD session went down.", lambda one: one.downs),
+    ("control_packet_input", "Control packets received.", lambda report: report.received),
+    ("control_packet_output", "Control packets sent.", lambda report: report.sent),
+    ("session_up_events", "Times the BFD session came up.", lambda report: report.ups),
+    ("session_down_events", "Times the BFD session went down.", lambda report: report.downs),
 )
 
 
 def bgp_metrics(routers: Mapping[str, PeerSession]) -> Iterator[Metric]:
     """Yield the BGP session metrics, labelled by peer."""
     for name, text, value in _GAUGES:
-        yield _metric(f"bgp_{name}", text, "gauge", {one: value(one) for one in routers.values()})
+        yield _metric(f"bgp_{name}", text, "gauge", {router: value(router) for router in routers.values()})
     for name, text, value in _COUNTERS:
-        yield _metric(f"bgp_{name}", text, "unknown", {one: value(one) for one in routers.values()})
+        yield _metric(f"bgp_{name}", text, "unknown", {router: value(router) for router in routers.values()})
 
 
 def bfd_metrics(routers: Mapping[str, PeerSession], reports: Mapping[str, SessionReport]) -> Iterator[Metric]:
     """Yield the BFD session metrics, labelled by peer."""
-    up = {routers[peer]: one.path == "up" for peer, one in reports.items()}
+    up = {routers[peer]: report.path == "up" for peer, report in reports.items()}
     yield _metric("bfd_session_up", "1 while the BFD session is up.", "gauge", up)
     for name, text, value in _BFD:
         yield _metric(
-            f"bfd_{name}", text, "unknown", {routers[peer]: value(one) for peer, one in reports.items()}
+            f"bfd_{name}", text, "unknown", {routers[peer]: value(report) for peer, report in reports.items()}
         )
 
 

@@ -87,7 +87,7 @@ def planned_bgp(decider: DecisionState, down: Container[NodeSession] = ()) -> Bg
         return BgpPlan({}, {}, set(), {})
     planner = _Planner(decider, config)
     names = _names(config.peers)
-    peers = SelectorIndex((each, each.node_selectors) for each in config.peers if each.node_selectors)
+    peers = SelectorIndex((peer, peer.node_selectors) for peer in config.peers if peer.node_selectors)
     routes: dict[str, dict[str, tuple[RoutePlan, ...]]] = {}
     summaries: dict[str, _Summary] = {}
     sessions: dict[NodeSession, Peer] = {}
@@ -106,13 +106,17 @@ def planned_bgp(decider: DecisionState, down: Container[NodeSession] = ()) -> Bg
                 summary.add(node, sent, internal=peer.internal)
     used = {name.partition(" ")[0] for name in summaries}
     summaries |= {name: _Summary() for name in names.values() if name not in used}
-    return BgpPlan(routes, {name: each.plan() for name, each in summaries.items()}, planner.routed, sessions)
+    return BgpPlan(
+        routes, {name: summary.plan() for name, summary in summaries.items()}, planner.routed, sessions
+    )
 
 
 def reset_by(old: Peer, new: Peer) -> list[str]:
     """Return the changed `Peer` fields that restart a session. Mirrors `PeerSession.try_reconfigure`."""
     one, other = session_settings(old), session_settings(new)
-    changed = [each.name for each in fields(Peer) if getattr(one, each.name) != getattr(other, each.name)]
+    changed = [
+        setting.name for setting in fields(Peer) if getattr(one, setting.name) != getattr(other, setting.name)
+    ]
     return [*changed, "bfd"] if ends_bfd(old, new) else changed
 
 
@@ -188,13 +192,17 @@ class _Planner:
 
     def __init__(self, decider: DecisionState, config: Config) -> None:
         self._decider = decider
-        self._advertisements = {each for pool in config.pools for each in pool.bgp_advertisements}
-        self._named = {name for each in self._advertisements for name in each.peers}
+        self._advertisements = {
+            advertisement for pool in config.pools for advertisement in pool.bgp_advertisements
+        }
+        self._named = {name for advertisement in self._advertisements for name in advertisement.peers}
         self._blocks: dict[str, list[_Block]] = {node: [] for node in decider.election.eligible}
         self._sent: dict[object, _Sent] = {}
         self._pools: dict[object, dict[str, Pool | None]] = {}
         self.routed: set[Address] = set()
-        selecting = SelectorIndex((each, each.node_selectors) for each in self._advertisements)
+        selecting = SelectorIndex(
+            (advertisement, advertisement.node_selectors) for advertisement in self._advertisements
+        )
         kinds: dict[object, str] = {}
         alike: dict[str, str] = {}
         for node in self._blocks:
@@ -202,10 +210,13 @@ class _Planner:
             alike[node] = kinds.setdefault(kind, node)
         addresses = sorted(filter(decider.goes_everywhere, decider.in_use()), key=by_number)
         widest = {
-            version: bits - min((each.length(version) for each in self._advertisements), default=bits)
+            version: bits
+            - min((advertisement.length(version) for advertisement in self._advertisements), default=bits)
             for version, bits in ((4, 32), (6, 128))
         }
-        for _, block in groupby(addresses, lambda each: (each.version, int(each) >> widest[each.version])):
+        for _, block in groupby(
+            addresses, lambda address: (address.version, int(address) >> widest[address.version])
+        ):
             self._add(list(block), alike)
 
     def _add(self, addresses: Sequence[Address], alike: Mapping[str, str]) -> None:
@@ -220,9 +231,9 @@ class _Planner:
             for node, refusal in decider.everywhere(address).items():
                 if refusal is None:
                     announced.setdefault(node, []).append(number)
-        backups = [frozenset(decider.backups(each, announced)) for each in addresses]
+        backups = [frozenset(decider.backups(address, announced)) for address in addresses]
         blocks: dict[object, _Block] = {}
-        facts = [(each, self._alike_pools(each), decider.why_local(each)) for each in addresses]
+        facts = [(address, self._alike_pools(address), decider.why_local(address)) for address in addresses]
         for node, numbers in announced.items():
             local = {number for number in numbers if facts[number][2](node)}
             backup = {number for number in numbers if node in backups[number]}
@@ -246,7 +257,9 @@ class _Planner:
         decider = self._decider
         pool = decider.pool_of(address)
         services = map(decider.services.get, decider.users(address))
-        return self._pools.setdefault(tuple(each for one in services for each in matching(pool, one)), {})
+        return self._pools.setdefault(
+            tuple(advertisement for service in services for advertisement in matching(pool, service)), {}
+        )
 
     def sent(self, node: str, peer: Peer) -> _Sent:
         """Return the routes that a node would advertise to a peer."""

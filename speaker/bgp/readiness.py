@@ -58,11 +58,11 @@ class Expectation:
         self._own = list(own)
         self._config_error = config_error
         self._peers = decider.config.peers if decider.config is not None else ()
-        stable = [each for each in self._own if each.up_s is not None and each.up_s >= STABLE_S]
+        stable = [session for session in self._own if session.up_s is not None and session.up_s >= STABLE_S]
         routers: set[str] = set()
         for version in VERSIONS:
             needed = [peer for peer in self._peers if self._could_advertise_to(peer, version)]
-            if not any(version in each.versions and _is_with(each, needed) for each in stable):
+            if not any(version in session.versions and _is_with(session, needed) for session in stable):
                 routers.update(map(place_of, needed))
         self._lacking = [peer for peer in self._peers if place_of(peer) in routers]
         """The configured peers whose routers this node still needs a BGP session with.
@@ -112,7 +112,7 @@ class Expectation:
         `missed` describes a session or route that this speaker lacks. It is None until the other speakers have
         reported theirs.
         """
-        causes = [f"{each.peer}: {each.error}" for each in self._own if each.error]
+        causes = [f"{session.peer}: {session.error}" for session in self._own if session.error]
         because = self._config_error or few(causes) or "connecting"
         if missed is None:
             return because
@@ -137,12 +137,12 @@ class Expectation:
         if self._config_error or decider.config is None:
             return True
         return not decider.is_excluded() and any(
-            isinstance(each, BgpAdvertisement)
-            and each.goes_to(peer)
-            and selected(each.node_selectors, labels)
+            isinstance(advertisement, BgpAdvertisement)
+            and advertisement.goes_to(peer)
+            and selected(advertisement.node_selectors, labels)
             for pool in decider.config.pools
             if any(network.version == version for network in pool.networks)
-            for each in pool.advertisements
+            for advertisement in pool.advertisements
         )
 
     def _labels(self, node: str) -> Mapping[str, str]:

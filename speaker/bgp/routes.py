@@ -31,7 +31,7 @@ class Routes:
         traffic for the address, so its route gets no floating next hop.
         """
         advertisements = pool.bgp_advertisements if pool is not None else ()
-        found = tuple((_prefix(address, each), each) for each in advertisements)
+        found = tuple((_prefix(address, advertisement), advertisement) for advertisement in advertisements)
         before = self._prefixes.get(address, ())
         if found == before and local == (address in self._local):
             return set()
@@ -92,24 +92,26 @@ class Routes:
         from announcer.bgp.outgoing import GRACEFUL_SHUTDOWN, Route
 
         meant = {
-            each
+            advertisement
             for address in self._addresses.get(prefix, ())
-            for made, each in self._prefixes[address]
-            if made == prefix and each.goes_to(peer)
+            for made, advertisement in self._prefixes[address]
+            if made == prefix and advertisement.goes_to(peer)
         }
         if not meant or not peer.gets(prefix.version):
             return None
         stands_in = next_hop is not None and next_hop.version == prefix.version
-        communities = frozenset[int]().union(*(each.communities for each in meant))
+        communities = frozenset[int]().union(*(advertisement.communities for advertisement in meant))
         leaving = self._leaving.issuperset(self._addresses[prefix])
         if leaving:
             communities |= {GRACEFUL_SHUTDOWN}
         return Route(
             next_hop=next_hop if stands_in and self._local.isdisjoint(self._addresses[prefix]) else None,
-            local_pref=0 if leaving else max(each.localpref for each in meant),
+            local_pref=0 if leaving else max(advertisement.localpref for advertisement in meant),
             communities=communities,
-            large_communities=frozenset(value for each in meant for value in each.large_communities),
-            as_path_prepend=max(each.as_path_prepend for each in meant),
+            large_communities=frozenset(
+                value for advertisement in meant for value in advertisement.large_communities
+            ),
+            as_path_prepend=max(advertisement.as_path_prepend for advertisement in meant),
         )
 
     def all_for(self, peer: Peer, next_hop: Address | None = None) -> Mapping[Prefix, Route]:

@@ -53,7 +53,7 @@ def sessions_in(node: str, metrics: str) -> list[OtherSession]:
 def _sessions_in_status(node: str, status: bytes) -> list[OtherSession]:
     """Extract the established sessions, without Services, from a speaker's /status. Raises msgspec.DecodeError."""
     peers = msgspec.json.decode(status, type=_Peers).peers
-    return [OtherSession(node, each.peer.partition("@")[0]) for each in peers if each.state == ESTABLISHED]
+    return [OtherSession(node, peer.peer.partition("@")[0]) for peer in peers if peer.state == ESTABLISHED]
 
 
 class SessionScraper:
@@ -89,7 +89,7 @@ class SessionScraper:
             silent = [node for node in batch if node not in answers]
             self.silent += silent
             sessions = [
-                *(each for node in batch for each in answers.get(node, ())),
+                *(session for node in batch for session in answers.get(node, ())),
                 *await self._reported([*silent, *(node for node in batch if node in self._without_metrics)]),
             ]
             if (found := next(filter(wanted, sessions), None)) is not None:
@@ -142,10 +142,10 @@ class SessionScraper:
             return []
         return [
             OtherSession(
-                each.status.node,
+                item.status.node,
                 peer,
-                frozenset({f"{each.status.service_namespace}/{each.status.service_name}"}),
+                frozenset({f"{item.status.service_namespace}/{item.status.service_name}"}),
             )
-            for each in page.items
-            for peer in each.status.peers
+            for item in page.items
+            for peer in item.status.peers
         ]

@@ -47,13 +47,13 @@ def own_sessions(routers: Mapping[str, PeerSession], now: float) -> list[OwnSess
     return [
         OwnSession(
             name,
-            now - each.since if each.state == ESTABLISHED else None,
-            each.last_error,
-            tuple(filter(each.config.gets, VERSIONS)),
-            each.last_fault,
-            each.config,
+            now - router.since if router.state == ESTABLISHED else None,
+            router.last_error,
+            tuple(filter(router.config.gets, VERSIONS)),
+            router.last_fault,
+            router.config,
         )
-        for name, each in routers.items()
+        for name, router in routers.items()
     ]
 
 

@@ -45,7 +45,9 @@ class AnycastAddresses:
 
     def evaluate(self, address: Address, services: Collection[ServiceView]) -> list[str]:
         """Re-evaluate an anycast address, and return the keys of the `services` for which this node announces it."""
-        answers = {each.key: announces(self._election, each, address)(self._node) for each in services}
+        answers = {
+            service.key: announces(self._election, service, address)(self._node) for service in services
+        }
         found = [key for key, answer in answers.items() if answer.refusal is None]
         self._looked_up.add(address)
         self._note_announcer(address, None if found else self._any_node(address, services))
@@ -58,7 +60,9 @@ class AnycastAddresses:
             self._depending.add(address)
         else:
             self._depending.discard(address)
-        if self.leaves_to and all(self._is_left(address, each) for each in services if each.key in found):
+        if self.leaves_to and all(
+            self._is_left(address, service) for service in services if service.key in found
+        ):
             return []
         return found
 
@@ -132,10 +136,11 @@ class AnycastAddresses:
 
     def backups(self, address: Address, services: Collection[ServiceView], among: Iterable[str]) -> list[str]:
         """Return the nodes in `among` that announce the address only as a backup route."""
-        answers = [announces(self._election, each, address) for each in services]
+        answers = [announces(self._election, service, address) for service in services]
 
         def is_backup(node: str) -> bool:
-            return {one.backup for answer in answers if (one := answer(node)).refusal is None} == {True}
+            verdicts = (answer(node) for answer in answers)
+            return {verdict.backup for verdict in verdicts if verdict.refusal is None} == {True}
 
         return list(filter(is_backup, among))
 
@@ -147,7 +152,7 @@ class AnycastAddresses:
         `among` limits the result to the given nodes.
         """
         found: dict[str, Reason | None] = {}
-        answers = [announces(self._election, each, address) for each in services]
+        answers = [announces(self._election, service, address) for service in services]
         for node in sorted(self._election.eligible if among is None else self._election.eligible & among):
             refusals = [answer(node).refusal for answer in answers]
             found[node] = None if None in refusals else refusals[0]

@@ -414,7 +414,9 @@ class Decider(DecisionState):
             self._queue_anycast(None, "nodeChanged")
         pools = self.config.pools if self.config is not None and self.node in relabelled else ()
         selection_changed = self._advertising.nodes_changed(relabelled)
-        if selection_changed or any(each.node_selectors for pool in pools for each in pool.advertisements):
+        if selection_changed or any(
+            advertisement.node_selectors for pool in pools for advertisement in pool.advertisements
+        ):
             for key in self._views:
                 self._dirty.setdefault(key, "nodeChanged")
 
@@ -450,7 +452,7 @@ class Decider(DecisionState):
         view = self._build_view(key)
         relayed = view.addresses if view is not None and view.spread and view.local else ()
         self._relayed.set_service(
-            key, {each.version for each in relayed if self._announced_by(each, key) & ANYCAST}
+            key, {address.version for address in relayed if self._announced_by(address, key) & ANYCAST}
         )
         if view is None:
             self._last.forget(key)

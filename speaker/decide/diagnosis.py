@@ -101,7 +101,7 @@ def why_withdrawn(decider: DecisionState, offer: Offer) -> str:
     if pool is None:
         return "ipNotAllowed"
     if decider.config is not None and decider.config.source == "resources":
-        if all(each.protocol != offer.protocol for each in matching(pool, service)):
+        if all(advertisement.protocol != offer.protocol for advertisement in matching(pool, service)):
             return str(Reason.NO_MATCHING_ADVERTISEMENT)
         refusal = (
             decider.everywhere(offer.ip, {decider.node}).get(decider.node)
@@ -143,7 +143,7 @@ def address_problem(decider: DecisionState, key: str, address: Address) -> str |
         return None
     if decider.is_anyones(address):
         return "noPeers"
-    ready = any(each.conditions.ready is not False for each in decider.endpoint_kinds(key))
+    ready = any(endpoint.conditions.ready is not False for endpoint in decider.endpoint_kinds(key))
     return "noCandidate" if ready else "noReadyEndpoint"
 
 
@@ -157,7 +157,9 @@ def is_unserved(decider: DecisionState, key: str) -> bool:
         return False
     addresses = decider.announced_for(key)
     shown_ips = sum(bool(entry.ip) for entry in ingress(service))
-    if len(addresses) < max(shown_ips, 1) or any(address_problem(decider, key, each) for each in addresses):
+    if len(addresses) < max(shown_ips, 1) or any(
+        address_problem(decider, key, address) for address in addresses
+    ):
         return True
     return bool(_announced_for_others(decider, key))
 
@@ -183,9 +185,9 @@ def in_maintenance(decider: DecisionState, announced: Collection[Address]) -> li
     if not decider.table:
         return ["in maintenance: no address is announced here any more"]
     kept = [
-        f"{one} ({', '.join(decider.users(one)) or 'a next hop'})"
-        for one in sorted(decider.table, key=by_number)
-        if decider.owner(one) == decider.node or not decider.backups(one, [decider.node])
+        f"{address} ({', '.join(decider.users(address)) or 'a next hop'})"
+        for address in sorted(decider.table, key=by_number)
+        if decider.owner(address) == decider.node or not decider.backups(address, [decider.node])
     ]
     if not kept:
         return ["in maintenance: no address is announced here any more, except by backup routes"]
@@ -248,12 +250,16 @@ def _notes(
         without = why_nobody("noReadyEndpoint", decider.endpoint_counts(key).total)
         yield f"its address is announced for {_few(others)}, but it has itself {without}"
     addresses = decider.announced_for(key)
-    if leaving := [str(each) for each in addresses if each in decider.in_grace]:
+    if leaving := [str(address) for address in addresses if address in decider.in_grace]:
         yield (
             f"{_few(leaving)} has lost its pool or an advertisement, "
             f"and stays as it was only for a grace period of {GRACE_S:g} s"
         )
-    problems = {each: address_problem(decider, key, each) for each in addresses} if len(addresses) > 1 else {}
+    problems = (
+        {address: address_problem(decider, key, address) for address in addresses}
+        if len(addresses) > 1
+        else {}
+    )
     for address, problem in problems.items():
         if problem is not None and not all(problems.values()):
             why, advice = obstacle(decider, key, address, problem)
@@ -282,7 +288,8 @@ def _names_other_class(decider: DecisionState, service: Service) -> bool:
 def _announced_for_others(decider: DecisionState, key: str) -> list[str]:
     """If a Service has no serving endpoint, return the other Services that keep its shared address announced."""
     if any(
-        each.conditions.ready is not False or each.conditions.serving for each in decider.endpoint_kinds(key)
+        endpoint.conditions.ready is not False or endpoint.conditions.serving
+        for endpoint in decider.endpoint_kinds(key)
     ):
         return []
     announced = [address for address in decider.announced_for(key) if decider.is_anyones(address)]

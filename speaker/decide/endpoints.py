@@ -104,4 +104,4 @@ class ServiceEndpoints:
     def counts(self) -> EndpointCounts:
         """Return the total and ready endpoint counts, which are exact even above the endpoint limit."""
         counts = [piece.counts for piece in self._slices.values()]
-        return EndpointCounts(sum(each.total for each in counts), sum(each.ready for each in counts))
+        return EndpointCounts(sum(count.total for count in counts), sum(count.ready for count in counts))

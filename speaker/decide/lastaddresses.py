@@ -92,6 +92,6 @@ def overwritten(services: Iterable[Service], in_pool: Callable[[Address], bool],
     return any(shown and not any(map(in_pool, shown)) for shown in unrecorded)
 
 
-def may_share(one: Service, other: Service) -> bool:
+def may_share(service: Service, other: Service) -> bool:
     """Whether two Services have the same non-empty sharing key (allow-shared-ip), and so may share an address."""
-    return sharing_key(one) == sharing_key(other) != ""
+    return sharing_key(service) == sharing_key(other) != ""

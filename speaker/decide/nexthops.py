@@ -64,7 +64,7 @@ class NextHops:
 
     def segments(self, node: str) -> list[HopSegment]:
         """Return the network segments on which the node may own a floating next hop."""
-        return [self._segments[each] for each, found in self._slots.items() if node in found]
+        return [self._segments[hops] for hops, found in self._slots.items() if node in found]
 
     def why_not_relayed(self, node: str, version: int) -> str:
         """Return why packets sent to a node's floating next hops might not be relayed to that node.
@@ -113,16 +113,16 @@ class NextHops:
         if not known:
             given = {}
         nodes = list(nodes) if given else ()
-        for each, selecting in given.items():
-            behind = sorted(_behind(each, selecting, nodes))
-            free = [address for address in each.addresses if address not in self._election.homes]
-            self._slots[each] = slots(behind, free)
-            self._segments[each] = self._segment(each)
-            self._views += _views(self._slots[each])
-            if not self._slots[each]:
+        for hops, selecting in given.items():
+            behind = sorted(_behind(hops, selecting, nodes))
+            free = [address for address in hops.addresses if address not in self._election.homes]
+            self._slots[hops] = slots(behind, free)
+            self._segments[hops] = self._segment(hops)
+            self._views += _views(self._slots[hops])
+            if not self._slots[hops]:
                 lacking = "free address" if len(behind) >= FEWEST_NODES else "second Node with an InternalIP"
                 self.why_not = (
-                    f"next hops in {each.network} are not used: there is no {lacking} in that network"
+                    f"next hops in {hops.network} are not used: there is no {lacking} in that network"
                 )
         before = self._addresses
         self._addresses = frozenset(hop for found in self._slots.values() for hop in found.values())
@@ -213,11 +213,15 @@ class RelayedRoutes:
         needed = [version for version, keys in self._services.items() if keys]
         # All speakers must compute the same ranking, so relay states count only if every member advertises one.
         ranked = needed if self._next_hops.addresses and not self._unreported else ()
-        lacking = {each: frozenset(names) for each in ranked if (names := self._without_relay[each])}
+        lacking = {version: frozenset(names) for version in ranked if (names := self._without_relay[version])}
         moved = self._next_hops.set_reports(self._reports, lacking)
         before = self._reached
-        self._reached = {each: not self._next_hops.why_not_relayed(self._node, each) for each in needed}
-        changed = (each for each, reached in self._reached.items() if before.get(each, reached) != reached)
+        self._reached = {
+            version: not self._next_hops.why_not_relayed(self._node, version) for version in needed
+        }
+        changed = (
+            version for version, reached in self._reached.items() if before.get(version, reached) != reached
+        )
         return moved, [key for version in changed for key in sorted(self._services[version])]
 
 

@@ -76,7 +76,7 @@ def obstacle(decider: DecisionState, key: str, address: Address, problem: str) -
 
 def has_pods(decider: DecisionState, key: str) -> bool:
     """Whether a Service has an endpoint that is not terminating. Every scale to zero has terminating ones."""
-    return not all(each.conditions.terminating for each in decider.endpoint_kinds(key))
+    return not all(endpoint.conditions.terminating for endpoint in decider.endpoint_kinds(key))
 
 
 def of_endpoints(selector: Mapping[str, str], endpoints: int, advice: Advice) -> Obstacle:
@@ -95,9 +95,11 @@ def _plain(advice: Advice, remedy: Remedy) -> Obstacle:
 def _of_peers(decider: DecisionState, service: Service, address: Address, advice: Advice) -> Obstacle:
     peers = decider.config.peers if decider.config is not None else ()
     routed = [
-        each for each in matching(decider.pool_of(address), service) if isinstance(each, BgpAdvertisement)
+        advertisement
+        for advertisement in matching(decider.pool_of(address), service)
+        if isinstance(advertisement, BgpAdvertisement)
     ]
-    named = [peer for peer in peers if any(each.goes_to(peer) for each in routed)]
+    named = [peer for peer in peers if any(advertisement.goes_to(peer) for advertisement in routed)]
     of_family = [peer for peer in named if peer.gets(address.version)]
     if not peers:
         remedy = Announcement.NO_PEER
@@ -117,7 +119,9 @@ def _of_nodes(decider: DecisionState, service: Service, address: Address, advice
     local = service.spec.external_traffic_policy == "Local"
     endpoints = decider.endpoint_kinds(advice.service)
     with_pods = {
-        each.node_name for each in endpoints if each.node_name and each.conditions.ready is not False
+        endpoint.node_name
+        for endpoint in endpoints
+        if endpoint.node_name and endpoint.conditions.ready is not False
     }
     excluded = (
         decider.ranking(address).excluded if decider.is_elected(address) else decider.everywhere(address)
@@ -135,8 +139,8 @@ def _of_nodes(decider: DecisionState, service: Service, address: Address, advice
     if not remedies:
         return _plain(advice, Announcement.NO_CANDIDATE)
     counts = Counter(remedies.values())
-    remedy = max(counts, key=lambda each: (each is not Announcement.NO_NODE_SELECTED, counts[each]))
-    nodes = tuple(node for node, each in remedies.items() if each is remedy)
+    remedy = max(counts, key=lambda cure: (cure is not Announcement.NO_NODE_SELECTED, counts[cure]))
+    nodes = tuple(node for node, cure in remedies.items() if cure is remedy)
     if local:
         remedy = _UNDER_LOCAL.get(remedy, remedy)
         why = f"externalTrafficPolicy is Local, and {remedy.symptom} (its Pods are on {few(nodes)})"

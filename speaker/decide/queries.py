@@ -192,7 +192,9 @@ class DecisionState:
 
         This also works above the endpoint limit, where the endpoints lack addresses.
         """
-        return (each for piece in self._endpoints_of(key).for_election() for each in piece.endpoints or ())
+        return (
+            endpoint for piece in self._endpoints_of(key).for_election() for endpoint in piece.endpoints or ()
+        )
 
     def endpoint_counts(self, key: str) -> EndpointCounts:
         """Return a Service's total and ready endpoint counts, which are exact even above the endpoint limit."""
@@ -325,9 +327,9 @@ class DecisionState:
         if any(key in self._newly_spread for key in spread.services):
             return lambda _: "spreading has only just begun"
         services = (self.services[key] for key in spread.services if key in self.services)
-        if any(port.protocol not in RELAYED_PORTS for each in services for port in each.spec.ports):
+        if any(port.protocol not in RELAYED_PORTS for service in services for port in service.spec.ports):
             return lambda _: "the relay carries only TCP and UDP"
-        ready = {each.node for each in spread.rule.pods or () if each.ready}
+        ready = {pod.node for pod in spread.rule.pods or () if pod.ready}
 
         def answer(node: str) -> str:
             if node not in ready or self.election.in_maintenance(node):
@@ -371,7 +373,9 @@ class DecisionState:
         Only Services with externalTrafficPolicy Local are considered.
         """
         views = (self._views[key] for key in self._users.get(address, ()))
-        found = {(each.node, each.ready) for view in views if view.local for each in view.endpoints}
+        found = {
+            (endpoint.node, endpoint.ready) for view in views if view.local for endpoint in view.endpoints
+        }
         return frozenset(node for node, _ in found if node is not None and (node, True) not in found)
 
     def spread(self, address: Address) -> Spread | None:
@@ -392,7 +396,8 @@ class DecisionState:
     def spread_addresses(self) -> list[Address]:
         """The addresses of the Services that ask for spreading, in numerical order."""
         return sorted(
-            {one for view in self._views.values() if view.spread for one in view.addresses}, key=by_number
+            {address for view in self._views.values() if view.spread for address in view.addresses},
+            key=by_number,
         )
 
     def asks_for_spreading(self, key: str) -> bool:
@@ -422,14 +427,19 @@ class DecisionState:
         Floating next hops are skipped. So is an address whose Services have already got new addresses from `config`.
         """
         hops = self._next_hops.addresses
-        found = (one for one in orphans(config, used) if one not in hops and not self.replaced(one, config))
+        found = (
+            address
+            for address in orphans(config, used)
+            if address not in hops and not self.replaced(address, config)
+        )
         return next(found, None)
 
     def replaced(self, address: Address, config: Config) -> bool:
         """Whether every Service that used the address now has another one from a pool of `config` in its status."""
         shown = [addresses_of(self.services[key]) for key in self.users(address) if key in self.services]
         return bool(shown) and all(
-            address not in each and any(config.pool_of(one) is not None for one in each) for each in shown
+            address not in addresses and any(config.pool_of(other) is not None for other in addresses)
+            for addresses in shown
         )
 
     def _index_node(self, name: str, before: NodeView | None) -> None:
@@ -441,7 +451,8 @@ class DecisionState:
             self._usable_nodes.add(name)
         else:
             self._usable_nodes.discard(name)
-        old, new = (each.addresses if each is not None else frozenset() for each in (before, view))
+        old = before.addresses if before is not None else frozenset()
+        new = view.addresses if view is not None else frozenset()
         for address in old ^ new:
             self._node_addresses = None
             if self.pool_of(address) is not None:
@@ -471,5 +482,6 @@ class DecisionState:
     def _announced_by(self, address: Address, key: str) -> AbstractSet[str]:
         """The protocols that advertise a Service's address and have an announcer."""
         return self._offers.keys() & {
-            each.protocol for each in matching(self.pool_of(address), self.services.get(key))
+            advertisement.protocol
+            for advertisement in matching(self.pool_of(address), self.services.get(key))
         }

@@ -83,7 +83,7 @@ class RelayReporter:
         unproven: set[str] = set()
         inputs = (list(segments), self.proven)
         if self._inputs != inputs:
-            self._unreached = [(each.version, self._unreached_on(each)) for each in inputs[0]]
+            self._unreached = [(segment.version, self._unreached_on(segment)) for segment in inputs[0]]
         self._inputs = inputs
         for version, others in self._unreached:
             works[version] = works.get(version, True) and others is not None

@@ -78,7 +78,9 @@ class EndpointWarmup:
         fresh = {node: at for node, at in fresh.items() if now - at < self._wait_s(lags=lags)}
         outgoing: set[str | None] = set()
         if fresh.keys() == ready and self._node in fresh and lags is not None and not routed:
-            outgoing.update({each.node for each in view.endpoints if each.serving} & _ready(before))
+            outgoing.update(
+                {endpoint.node for endpoint in view.endpoints if endpoint.serving} & _ready(before)
+            )
         if outgoing:
             self._outgoing.add(view.key)
         elif fresh.keys() == ready:
@@ -92,12 +94,12 @@ class EndpointWarmup:
         if self._node in fresh and lags is not None:
             self._lags[view.key] = lags
         endpoints = tuple(
-            dataclasses.replace(each, ready=False, serving=True)
-            if each.ready and each.node in fresh
-            else dataclasses.replace(each, ready=True)
-            if each.serving and each.node in outgoing
-            else each
-            for each in view.endpoints
+            dataclasses.replace(endpoint, ready=False, serving=True)
+            if endpoint.ready and endpoint.node in fresh
+            else dataclasses.replace(endpoint, ready=True)
+            if endpoint.serving and endpoint.node in outgoing
+            else endpoint
+            for endpoint in view.endpoints
         )
         return dataclasses.replace(view, endpoints=endpoints)
 
@@ -166,4 +168,4 @@ class EndpointWarmup:
 
 
 def _ready(view: ServiceView) -> set[str]:
-    return {each.node for each in view.endpoints if each.ready and each.node is not None}
+    return {endpoint.node for endpoint in view.endpoints if endpoint.ready and endpoint.node is not None}

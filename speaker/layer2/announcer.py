@@ -286,7 +286,9 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
     @override
     def set_members(self, views: Iterable[MemberView]) -> None:
         members = list(views)
-        self._ring_address = next((each.address for each in members if each.name == self._decider.node), "")
+        self._ring_address = next(
+            (member.address for member in members if member.name == self._decider.node), ""
+        )
         self._node_link.update(self._ring_address, self.facts.views)
         self.claims.set_members(members)
 
@@ -539,7 +541,7 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
                 self._node_link.ports = event.ports
                 self._loop.emit([LinksChanged()])
                 if unusable := {
-                    each.name: each.state.value for each in event.ports if each.state in _SKIPPED
+                    port.name: port.state.value for port in event.ports if port.state in _SKIPPED
                 }:
                     log.info("interfacesSkipped", reasons=unusable)
             case Sighted():

@@ -31,7 +31,7 @@ class BlockedAddresses:
     def set_ports(self, ports: tuple[Port, ...]) -> None:
         """Store the interface states that the responder has reported, and recheck all addresses."""
         self._ports = ports
-        self.touch([each for each in self._decider.in_use() if each.version == self._version])
+        self.touch([address for address in self._decider.in_use() if address.version == self._version])
 
     def touch(self, addresses: Iterable[Address]) -> None:
         """Recheck whether an interface blocks these addresses, after they or the interfaces have changed."""
@@ -56,7 +56,9 @@ class BlockedAddresses:
             for port in found.blocked_by:
                 if port.state is not PortState.LOST or port.name not in lost_links:
                     alike.setdefault((port.name, port.state.value, not found.home), []).append(str(address))
-        return tuple(BlockedStatus(*key, tuple(sorted(each))) for key, each in sorted(alike.items()))
+        return tuple(
+            BlockedStatus(*key, tuple(sorted(addresses))) for key, addresses in sorted(alike.items())
+        )
 
     def _is_selected(self, address: Address) -> bool:
         pool = self._decider.advertised(address, self._decider.node)

@@ -108,7 +108,11 @@ def _ineligible(view: MemberView, version: int) -> frozenset[Network] | None:
     An empty set means that the member must not own any address at all. None means that it has no restriction.
     """
     lost = seen(view)
-    return frozenset() if lost is None else frozenset(one for one in lost if one.version == version) or None
+    return (
+        frozenset()
+        if lost is None
+        else frozenset(prefix for prefix in lost if prefix.version == version) or None
+    )
 
 
 def _in_order(addresses: Iterable[Address]) -> list[Address]:

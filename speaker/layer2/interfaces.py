@@ -43,15 +43,19 @@ class InterfaceRestrictions:
 
         Return those addresses.
         """
-        gone = [each for each in touched if each in self._restricted and not self._decider.is_elected(each)]
+        gone = [
+            address
+            for address in touched
+            if address in self._restricted and not self._decider.is_elected(address)
+        ]
         for address in gone:
             del self._restricted[address]
         return gone
 
     def missing(self) -> dict[str, tuple[str, ...]]:
         """Map each owned address without a usable interface at the last check to those that it is restricted to."""
-        found = (each for each in self._stranded if each in self._restricted)
-        return {str(each): tuple(sorted(self._restricted[each])) for each in found}
+        found = (address for address in self._stranded if address in self._restricted)
+        return {str(address): tuple(sorted(self._restricted[address])) for address in found}
 
     def check_interfaces(self, interfaces: Collection[str]) -> set[Address]:
         """Find this node's addresses that may be announced on none of `interfaces`. Return the newly affected ones."""

@@ -264,8 +264,8 @@ class Relay(Announcer, ReadinessCheck, Listener):
         asked = document.service if self._availability.working else None
         addresses = self._decider.announced_for(asked.service) if asked is not None else ()
         described = tuple(
-            status.of_address(self._core, each, self._cannot_spread(each), self._only_on(each))
-            for each in addresses
+            status.of_address(self._core, address, self._cannot_spread(address), self._only_on(address))
+            for address in addresses
         )
         return replace(document, relay=replace(self._status(), addresses=described))
 
@@ -345,8 +345,8 @@ class Relay(Announcer, ReadinessCheck, Listener):
     @override
     def close(self) -> None:
         """Stop the relay process. The nftables rules stay, so that connections survive a restart."""
-        for each in self._sockets.values():
-            each.close()
+        for probe_socket in self._sockets.values():
+            probe_socket.close()
         if self._child is not None:
             self._child.stop()
 
@@ -368,7 +368,9 @@ class Relay(Announcer, ReadinessCheck, Listener):
 
     def _read_filters(self) -> None:
         self._input(
-            partial(self._core.set_strict, strict_interfaces(each.name for each in self._listing.segments))
+            partial(
+                self._core.set_strict, strict_interfaces(segment.name for segment in self._listing.segments)
+            )
         )
 
     async def _run_timer(self, child: Child[Command, Event]) -> None:
@@ -377,8 +379,8 @@ class Relay(Announcer, ReadinessCheck, Listener):
             self._set_alarm()
             await self._wake.wait()
             child.flush()
-            for each in self._sockets.values():
-                self._receive_replies(each)
+            for probe_socket in self._sockets.values():
+                self._receive_replies(probe_socket)
             self._input(self._core.handle_timer)
 
     def _set_alarm(self) -> None:

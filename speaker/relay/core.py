@@ -154,7 +154,7 @@ class RelayCore:
         self.kube_proxy.set_missing(version, missing=no_kube_proxy)
         if available:
             self.kube_proxy.set_found(version)
-        self._node_probes.set_versions((each for each, works in self._available.items() if works), now)
+        self._node_probes.set_versions((version for version, works in self._available.items() if works), now)
         self._set_reset_versions(now)
         self._schedule(now)
 
@@ -281,7 +281,7 @@ class RelayCore:
             self._held_packets,
         )
         deadlines = (part.next_deadline() for part in parts)
-        return min((each for each in deadlines if each is not None), default=None)
+        return min((deadline for deadline in deadlines if deadline is not None), default=None)
 
     def take_outputs(self) -> list[Output]:
         """The probes and commands to send, in order, and the changes to log."""
@@ -330,7 +330,7 @@ class RelayCore:
 
     def interfaces_containing(self, address: Address) -> list[str]:
         """The interfaces whose subnet contains the address."""
-        return [each.name for each in self._segments or () if address in each.address.network]
+        return [segment.name for segment in self._segments or () if address in segment.address.network]
 
     def shares(self, address: Address) -> dict[str, dict[str, float]]:
         """Each node's fraction of the address's new connections, on each interface where it is spread."""
@@ -423,9 +423,13 @@ class RelayCore:
         If there is none, return the lowest Service address of the same IP version, or else None.
         """
         if link not in self._services:
-            networks = [each.address.network for each in self._segments or () if link_of(each) == link]
-            found = sorted((each for each in self._view.in_use() if each.version == link.version), key=int)
-            inside = (each for each in found if any(each in network for network in networks))
+            networks = [
+                segment.address.network for segment in self._segments or () if link_of(segment) == link
+            ]
+            found = sorted(
+                (address for address in self._view.in_use() if address.version == link.version), key=int
+            )
+            inside = (address for address in found if any(address in network for network in networks))
             self._services[link] = next(inside, found[0]).packed if found else None
         return self._services[link]
 
@@ -446,8 +450,8 @@ class RelayCore:
 
     def _read_nodes(self, now: float) -> None:
         views = self._view.node_views()
-        self._planner.set_uncounted(frozenset(each.name for each in views if each.excluded))
-        nodes = {each.name: self._addresses(each) for each in views}
+        self._planner.set_uncounted(frozenset(view.name for view in views if view.excluded))
+        nodes = {view.name: self._addresses(view) for view in views}
         if nodes != self._nodes:
             # Replan the addresses that a Node has gained or lost, because a Node's own address is never relayed.
             self._planner.touch(_all_addresses(nodes.values()) ^ _all_addresses(self._nodes.values()))
@@ -464,7 +468,7 @@ class RelayCore:
     def _addresses(self, view: NodeView) -> NodeAddresses:
         host_ip = self._view.node_object(view.name).host_ip
         return NodeAddresses(
-            view.addresses, next((each for each in view.addresses if str(each) == host_ip), None)
+            view.addresses, next((address for address in view.addresses if str(address) == host_ip), None)
         )
 
     def _plan_segments(self, now: float) -> None:

@@ -55,7 +55,7 @@ class KubeProxyWait:
     def waiting(self) -> bool:
         """Whether this booting node still lacks kube-proxy rules that other nodes have, for an IP version in use."""
         versions = self._missing & self._elsewhere if self._booting and not self._ended else ()
-        return bool(versions) and any(each.version in versions for each in self._in_use())
+        return bool(versions) and any(address.version in versions for address in self._in_use())
 
     def missing_rules(self, needed: Collection[int]) -> MissingRules | None:
         """Report the IP versions for which kube-proxy's rules are unexpectedly missing, or None.

@@ -269,7 +269,7 @@ class SpeakerIndex:
         ignored = (
             ignores_label
             or any(meta.ignores_label for meta in findings)
-            or any(one.ignores_label for one in silent)
+            or any(program.ignores_label for program in silent)
         )
         return CompatibilityMode(
             order=order,
@@ -303,10 +303,11 @@ def _inherited(
     true if a member runs the oldest vipring version. `so_far` is the previous result.
     """
     if any(meta.always_ignores_label for meta in metas) or any(
-        one.always_ignores or (one.ignores_label and (released or not one.ours)) for one in silent
+        program.always_ignores or (program.ignores_label and (released or not program.ours))
+        for program in silent
     ):
         return False
-    found = any(one.version is not None and not one.ignores_label for one in silent)
+    found = any(program.version is not None and not program.ignores_label for program in silent)
     return found or so_far or any(meta.label_inherited for meta in metas)
 
 
@@ -382,8 +383,10 @@ def speaker_of(pod: Pod) -> Container | None:
     containers = pod.spec.containers
     return (
         next(filter(_is_ours, containers), None)
-        or next((one for one in containers if one.name == "speaker"), None)
-        or next((one for one in containers if "speaker" in _name_and_tag(one.image)[0]), None)
+        or next((container for container in containers if container.name == "speaker"), None)
+        or next(
+            (container for container in containers if "speaker" in _name_and_tag(container.image)[0]), None
+        )
         or (containers[0] if len(containers) == 1 else None)
     )
 

@@ -75,19 +75,19 @@ class LossyLink:
         if members.lossy:
             self._other_yielded_at = now
         clean_s = now - self._lossy_at
-        another_is_named = any(each != self._hash for each in members.lossy_peers.groups)
+        another_is_named = any(group != self._hash for group in members.lossy_peers.groups)
         if self.yields:
             self._overloaded = another_is_named and clean_s >= RECOVERED_S
             # Only one node may yield at a time. If two have begun at once, the one whose name sorts first continues.
             if (
                 self._overloaded
                 or clean_s >= self._hold_s
-                or any(each < self._node for each in members.lossy)
+                or any(name < self._node for name in members.lossy)
             ):
                 self.stop(now)
             return
         self._overloaded &= min(clean_s, now - self._ended_at) < HOLD_S
-        if len(impaired) < len(paths) or sum(each is PathQuality.LOSSY for each in paths.values()) < 2:
+        if len(impaired) < len(paths) or sum(path is PathQuality.LOSSY for path in paths.values()) < 2:
             return
         # Heavy loss must last for CONFIRM_S. The measurement is noisy, so a brief drop does not restart that wait.
         if now - self._heavy_at > 2 * CONFIRM_S:

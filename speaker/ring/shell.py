@@ -292,7 +292,9 @@ class RingKeeper:
         omitted if the advertised prefix of a failed link already covers it.
         """
         lost = self._eligibility.lost
-        yielded = frozenset(one for one in yielded if not any(one[0] in to and one[-1] in to for to in lost))
+        yielded = frozenset(
+            prefix for prefix in yielded if not any(prefix[0] in to and prefix[-1] in to for to in lost)
+        )
         if (segments, yielded) != (self._blocked, self._yielded):
             self._blocked = segments
             self._yielded = yielded

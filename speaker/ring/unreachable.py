@@ -98,7 +98,7 @@ class Reachability:
         """The unreachable speakers if they differ from the last report, else None."""
         self._tried = {address: self._tried[address] for address in running if address in self._tried}
         found = self.outsiders(running)
-        addresses = frozenset(one.address for one in found)
+        addresses = frozenset(speaker.address for speaker in found)
         if addresses == self._reported:
             return None
         self._reported = addresses

@@ -20,10 +20,12 @@ class Gaps:
         self._core = core
         self._versions = versions if core.complete else ()
         self._on: dict[tuple[str, int], list[ProbedNeighbour]] = {}
-        for each in core.neighbours():
-            if each.interface:
-                self._on.setdefault((each.interface, each.address.version), []).append(each)
-        self._secondary = {(each.interface, each.version): each for each in core.secondary_networks()}
+        for neighbour in core.neighbours():
+            if neighbour.interface:
+                self._on.setdefault((neighbour.interface, neighbour.address.version), []).append(neighbour)
+        self._secondary = {
+            (network.interface, network.version): network for network in core.secondary_networks()
+        }
         self._known: dict[tuple[str, int, str | None], UnprotectedStatus | None] = {}
 
     def of_owned(
@@ -38,7 +40,7 @@ class Gaps:
         if grouped is None:
             return
         subnets = self._core.interfaces_containing(address)
-        for name in [each for each in interfaces if each in subnets] or interfaces:
+        for name in [interface for interface in interfaces if interface in subnets] or interfaces:
             alike = name, address.version, successor
             if name not in grouped:
                 yield UnprotectedStatus(Gap.NO_GROUP, address.version, name)
@@ -59,10 +61,10 @@ class Gaps:
         groups = self._core.groups(address) if address.version in self._versions else ()
         # Consider the interfaces in the address's subnet. If there is none, its clients may arrive on any interface.
         subnets, own = map(self._core.interfaces_containing, (address, node_address))
-        used = [each for each in groups if each.interface in subnets or not subnets]
+        used = [group for group in groups if group.interface in subnets or not subnets]
         # Packet loss can briefly drop a node from the group. Ignore such a node: its grace period prevents resets.
         needed = set(nodes) - self._core.awaited(address)
-        return bool(used) and all(each.interface in own and needed.issubset(each.members) for each in used)
+        return bool(used) and all(group.interface in own and needed.issubset(group.members) for group in used)
 
     def of_routes(self, versions: Iterable[int]) -> Iterator[UnprotectedStatus]:
         """Yield why the relay cannot protect the BGP addresses of each IP version.
@@ -70,9 +72,13 @@ class Gaps:
         Their packets may arrive on any interface, so a verified neighbour on any interface is enough.
         """
         for version in versions:
-            neighbours = [each for (_, of), found in self._on.items() if of == version for each in found]
+            neighbours = [
+                neighbour for (_, of), found in self._on.items() if of == version for neighbour in found
+            ]
             routed = (
-                each for each in self._secondary.values() if each.version == version and each.has_router
+                network
+                for network in self._secondary.values()
+                if network.version == version and network.has_router
             )
             gap = _gap(neighbours, "", version, None) or next(filter(None, map(_filtered, routed)), None)
             if version in self._versions and gap is not None:
@@ -97,7 +103,7 @@ def _gap(
     """
     if not neighbours:
         return UnprotectedStatus(Gap.NO_NEIGHBOUR, version, interface)
-    failing = {each.node for each in neighbours if each.state is State.ALIVE}
-    if any(each.state is State.PROVEN for each in neighbours):
+    failing = {neighbour.node for neighbour in neighbours if neighbour.state is State.ALIVE}
+    if any(neighbour.state is State.PROVEN for neighbour in neighbours):
         failing &= {successor}
     return UnprotectedStatus(Gap.PROOFS_FAIL, version, interface, tuple(sorted(failing))) if failing else None

@@ -71,7 +71,7 @@ def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, 
         "Addresses of other nodes that the relay probes, by probe result.",
         labels=["state"],
     )
-    states = Counter(each.state for each in status.neighbours)
+    states = Counter(neighbour.state for neighbour in status.neighbours)
     for state in State:
         neighbours.add_metric([state], states[state])
     yield neighbours
@@ -101,7 +101,11 @@ def _client_lists(lists: Sequence[ClientListStatus]) -> Iterator[Metric]:
         "1 while a client list may lack some of other nodes' TCP connections, because it is or was full.",
         labels=labels,
     )
-    for each in lists:
-        for gauge, value in ((clients, each.clients), (size, each.size), (full, int(each.full))):
-            gauge.add_metric([",".join(each.namespaces), f"IPv{each.version}"], value)
+    for client_list in lists:
+        for gauge, value in (
+            (clients, client_list.clients),
+            (size, client_list.size),
+            (full, int(client_list.full)),
+        ):
+            gauge.add_metric([",".join(client_list.namespaces), f"IPv{client_list.version}"], value)
     yield from (clients, size, full)

@@ -78,28 +78,28 @@ def avoided_endpoints(
         avoided, dead, in_grace, disputed, returning, serving = own.get(user.namespace, default)
         elsewhere = False
         silent = []
-        for each in user.endpoints:
-            if each.node_name in avoided and (
-                each.node_name not in returning or _is_old(each, family, before, serving)
+        for endpoint in user.endpoints:
+            if endpoint.node_name in avoided and (
+                endpoint.node_name not in returning or _is_old(endpoint, family, before, serving)
             ):
-                silent.append(each)
-            elif each.conditions.ready is not False:
-                living += each.addresses
-                if not elsewhere and each.addresses:
-                    elsewhere = (":" in each.addresses[0]) == (family == AF_INET6)
-            elif each.conditions.serving:
-                living += each.addresses
+                silent.append(endpoint)
+            elif endpoint.conditions.ready is not False:
+                living += endpoint.addresses
+                if not elsewhere and endpoint.addresses:
+                    elsewhere = (":" in endpoint.addresses[0]) == (family == AF_INET6)
+            elif endpoint.conditions.serving:
+                living += endpoint.addresses
         replaceable &= elsewhere and user.only_tcp
-        for each in silent:
-            node = each.node_name or ""
+        for endpoint in silent:
+            node = endpoint.node_name or ""
             dropped = elsewhere and node in dead and (user.only_tcp or node not in disputed)
-            texts += each.addresses
-            for text in each.addresses:
+            texts += endpoint.addresses
+            for text in endpoint.addresses:
                 if packed := _packed(text, family):
                     # The rules cannot tell apart Services that share an address. So drop packets to this endpoint, or
                     # reset its connections, only if that is right for each Service that lists it.
                     _, may_drop, may_reject, ready = found.get(packed, _ANY)
-                    ready |= each.conditions.ready is not False
+                    ready |= endpoint.conditions.ready is not False
                     found[packed] = node, dropped and may_drop, may_reject and node not in in_grace, ready
     # Do not avoid an IP that a live Pod on another node has reused while the dead endpoint is still in its slice.
     reused = set(living)
@@ -188,7 +188,7 @@ class Avoidance:
         if results.default.avoided:
             after, living, replaceable = avoided_endpoints(users, results, _FAMILIES[len(address)], before)
             if before:
-                own = {results.of(each.namespace) for each in users}
+                own = {results.of(user.namespace) for user in users}
                 lingering = self._update_lingering(address, before, after, living, own, now, drop=replaceable)
                 after = {**after, **lingering}
         if before:
@@ -277,12 +277,16 @@ class Avoidance:
         found = {}
         removed = {}
         for endpoint, (node, *_) in before.items():
-            if endpoint in after or endpoint in reused or any(node not in each.avoided for each in results):
+            if (
+                endpoint in after
+                or endpoint in reused
+                or any(node not in result.avoided for result in results)
+            ):
                 continue
-            if all(node in each.returning for each in results):
-                found[endpoint] = node, drop and all(node in each.dead for each in results), False, False
+            if all(node in result.returning for result in results):
+                found[endpoint] = node, drop and all(node in result.dead for result in results), False, False
             elif now < (until := so_far.get(endpoint, now + PROXY_LAG_S)):
-                found[endpoint] = node, False, all(node not in each.in_grace for each in results), False
+                found[endpoint] = node, False, all(node not in result.in_grace for result in results), False
                 removed[endpoint] = until
         if removed:
             self._removed[address] = removed

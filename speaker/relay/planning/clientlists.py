@@ -55,9 +55,9 @@ class ClientLists:
             self._namespaces[address] = sys.intern(namespace)
             self._uses[namespace] += 1
             changes.append(ClientList(address, self._numbers[namespace]))
-        for each in changes:
-            key = version_of(address), each.number
-            self._lists[key] += 1 if each.present else -1
+        for change in changes:
+            key = version_of(address), change.number
+            self._lists[key] += 1 if change.present else -1
             if not self._lists[key]:
                 del self._lists[key]
         return changes
@@ -89,4 +89,4 @@ class ClientLists:
         first = zlib.crc32(namespace.encode())
         taken = set(self._numbers.values())
         numbers = [(first + step) % CLIENT_LISTS for step in range(CLIENT_LISTS)]
-        return next((each for each in numbers if each not in taken), numbers[0])
+        return next((number for number in numbers if number not in taken), numbers[0])

@@ -87,4 +87,4 @@ class Origins:
         }
         self._written.update(entries)
         after = set(entries.values())
-        return [each._replace(present=False) for each in sorted(before - after)] + sorted(after - before)
+        return [entry._replace(present=False) for entry in sorted(before - after)] + sorted(after - before)

@@ -187,7 +187,11 @@ class Planner:
 
     def touch_routed(self) -> None:
         """Queue all BGP addresses for replanning, because the set of nodes with BGP peers may have changed."""
-        self.touch(each.address for each in self._planned.values() if each.rule and each.rule.size == LARGE)
+        self.touch(
+            planned.address
+            for planned in self._planned.values()
+            if planned.rule and planned.rule.size == LARGE
+        )
 
     def set_names(self, nodes: Iterable[str]) -> None:
         """Set the names of all Nodes."""
@@ -271,7 +275,7 @@ class Planner:
         if unproven:
             self._to_regroup = list(self._planned.values())
         elif ended := before.awaited - results.awaited:
-            self._to_regroup += (each for each in self._planned.values() if each.awaited & ended)
+            self._to_regroup += (planned for planned in self._planned.values() if planned.awaited & ended)
         dead = (before.awaited - results.awaited) & results.avoided
         self._vacant |= dict.fromkeys(dead, self._now + VACANT_S)
         self._end_vacancies(self._vacant.keys() - results.avoided)
@@ -300,7 +304,7 @@ class Planner:
     def next_deadline(self) -> float | None:
         """When `set_time` is due."""
         deadlines = self._avoidance.next_deadline(), *self._vacant.values()
-        return min((each for each in deadlines if each is not None), default=None)
+        return min((deadline for deadline in deadlines if deadline is not None), default=None)
 
     def step(self, *, may_commit: bool) -> list[Command]:
         """Do one time slice of planning, and return the commands for the relay process.
@@ -406,7 +410,9 @@ class Planner:
 
     def _settle_links(self) -> None:
         wanted = self.networks.entries
-        self._commands += [each._replace(present=False) for each in sorted(self._written_segments - wanted)]
+        self._commands += [
+            segment._replace(present=False) for segment in sorted(self._written_segments - wanted)
+        ]
         self._commands += sorted(wanted - self._written_segments)
         self._written_segments = wanted
         alone = frozenset({self._view.node})
@@ -445,7 +451,7 @@ class Planner:
     def _read(self, address: Address) -> int:
         """Replan one address from its current Services and owner. Return the estimated CPU cost in microseconds."""
         rule = self._view.group_rule(address)
-        if any(address == each.address.ip for each in self.networks.segments):
+        if any(address == segment.address.ip for segment in self.networks.segments):
             rule = None
         planned = self._planned.get(address)
         if planned is None:
@@ -532,13 +538,13 @@ class Planner:
         return serving if after.size < before.size else serving - after.candidates_among(serving)
 
     def _write_ports(self, planned: _Planned, views: Iterable[ServiceView]) -> None:
-        services = filter(None, (self._view.services.get(each.key) for each in views))
+        services = filter(None, (self._view.services.get(view.key) for view in views))
         before = planned.single_datagram_ports
         ports = _NO_PORTS.union(*map(single_datagram_ports, services))
         if ports != before:
             planned.single_datagram_ports = ports
             self._commands += (
-                SingleDatagrams(planned.packed, each, each in ports) for each in ports ^ before
+                SingleDatagrams(planned.packed, port, port in ports) for port in ports ^ before
             )
 
     def _spread(self, address: Address, links: list[Link], spread: Spread | None) -> None:

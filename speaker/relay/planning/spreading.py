@@ -182,17 +182,17 @@ class SpreadPlanner:
         known.wanted = {}
         for link in links:
             known.wanted[link] = self._ensure_map(link, known.how.rule)
-        for each in before.values():
-            each.wanted_by.remove(address)
-            each.namespaces[known.namespace] -= 1
-            if not each.namespaces[known.namespace]:
-                del each.namespaces[known.namespace]
+        for bucket_map in before.values():
+            bucket_map.wanted_by.remove(address)
+            bucket_map.namespaces[known.namespace] -= 1
+            if not bucket_map.namespaces[known.namespace]:
+                del bucket_map.namespaces[known.namespace]
         known.namespace = min(known.how.services, default="").partition("/")[0]
-        for each in known.wanted.values():
-            each.wanted_by.add(address)
-            each.namespaces[known.namespace] += 1
-        for each in before.values():
-            self._drop_if_unused(each)
+        for bucket_map in known.wanted.values():
+            bucket_map.wanted_by.add(address)
+            bucket_map.namespaces[known.namespace] += 1
+        for bucket_map in before.values():
+            self._drop_if_unused(bucket_map)
         self._write(address)
         if not links:
             del self._addresses[address]
@@ -222,30 +222,32 @@ class SpreadPlanner:
         while self._contested:
             self._share_out(self._contested.pop())
         while work < allowed:
-            each = self._choose_next_map()
-            if each is None:
+            bucket_map = self._choose_next_map()
+            if bucket_map is None:
                 break
-            if each.computing is None:
-                inputs = self._inputs(each)
+            if bucket_map.computing is None:
+                inputs = self._inputs(bucket_map)
                 work += len(inputs.holders)
-                each.computing = inputs
-            if each.computing != each.written:
-                work += self._compute_part(each, each.computing)
-                if len(each.hops) < spread.BUCKETS:
+                bucket_map.computing = inputs
+            if bucket_map.computing != bucket_map.written:
+                work += self._compute_part(bucket_map, bucket_map.computing)
+                if len(bucket_map.hops) < spread.BUCKETS:
                     continue
-                self._commands.append(BucketMap(each.link.version, each.number, each.hops.tobytes()))
+                self._commands.append(
+                    BucketMap(bucket_map.link.version, bucket_map.number, bucket_map.hops.tobytes())
+                )
                 finished = True
-            each.written = each.computing
-            each.computing = None
-            each.hops = array("I")
-            del (self._new if each in self._new else self._stale)[each]
+            bucket_map.written = bucket_map.computing
+            bucket_map.computing = None
+            bucket_map.hops = array("I")
+            del (self._new if bucket_map in self._new else self._stale)[bucket_map]
             self._current = None
-            if each.written != self._inputs(each):
-                self._stale[each] = None
-            if not each.ready:
-                each.ready = True
+            if bucket_map.written != self._inputs(bucket_map):
+                self._stale[bucket_map] = None
+            if not bucket_map.ready:
+                bucket_map.ready = True
                 finished = True
-                for address in each.wanted_by:
+                for address in bucket_map.wanted_by:
                     self._write(address)
                 self._admit_waiting()
         return finished
@@ -260,7 +262,11 @@ class SpreadPlanner:
         """Each node's fraction of the address's new connections, on each link where it has a map."""
         known = self._addresses.get(address) if address not in self._lingering else None
         maps = known.used.values() if known is not None else ()
-        return {each.link: spread.shares(each.written.weights) for each in maps if each.written is not None}
+        return {
+            bucket_map.link: spread.shares(bucket_map.written.weights)
+            for bucket_map in maps
+            if bucket_map.written is not None
+        }
 
     def rule_of(self, address: Address) -> SpreadRule | None:
         """Return the spreading rule of an address that is spread, or was within the last LINGER_S."""
@@ -269,7 +275,12 @@ class SpreadPlanner:
     def targets(self, address: Address) -> set[str]:
         """Return the nodes that get a share of the address's new connections, or did until spreading was turned off."""
         maps = self._addresses[address].used.values() if address in self._addresses else ()
-        return {node for each in maps if each.written is not None for node in each.written.weights}
+        return {
+            node
+            for bucket_map in maps
+            if bucket_map.written is not None
+            for node in bucket_map.written.weights
+        }
 
     def lacks_map(self, address: Address) -> bool:
         """Whether a bucket map that the address needs has none of the MAX_MAPS slots.
@@ -277,7 +288,7 @@ class SpreadPlanner:
         It may still use an outdated map.
         """
         known = self._addresses.get(address) if address not in self._lingering else None
-        return known is not None and not all(each.number for each in known.wanted.values())
+        return known is not None and not all(bucket_map.number for bucket_map in known.wanted.values())
 
     def _ensure_map(self, link: Link, rule: SpreadRule) -> _Map:
         if (link, rule) not in self._maps:
@@ -285,25 +296,25 @@ class SpreadPlanner:
             self._waiting[link.version][self._maps[link, rule]] = None
         return self._maps[link, rule]
 
-    def _drop_if_unused(self, each: _Map) -> None:
-        if not each.wanted_by and not each.used_by:
-            self._release_number(each)
-            self._waiting[each.link.version].pop(each, None)
-            self._maps.pop((each.link, each.rule), None)
+    def _drop_if_unused(self, bucket_map: _Map) -> None:
+        if not bucket_map.wanted_by and not bucket_map.used_by:
+            self._release_number(bucket_map)
+            self._waiting[bucket_map.link.version].pop(bucket_map, None)
+            self._maps.pop((bucket_map.link, bucket_map.rule), None)
 
-    def _release_number(self, each: _Map) -> None:
-        if each.number:
-            if each.written is not None:
-                self._commands.append(BucketMap(each.link.version, each.number))
-            self._free[each.link.version].append(each.number)
-            self._waiting[each.link.version][each] = None
+    def _release_number(self, bucket_map: _Map) -> None:
+        if bucket_map.number:
+            if bucket_map.written is not None:
+                self._commands.append(BucketMap(bucket_map.link.version, bucket_map.number))
+            self._free[bucket_map.link.version].append(bucket_map.number)
+            self._waiting[bucket_map.link.version][bucket_map] = None
             for queue in (self._numbered, self._new, self._stale):
-                queue.pop(each, None)
-            each.number = 0
-            each.ready = False
-            each.written = None
-            each.computing = None
-            each.hops = array("I")
+                queue.pop(bucket_map, None)
+            bucket_map.number = 0
+            bucket_map.ready = False
+            bucket_map.written = None
+            bucket_map.computing = None
+            bucket_map.hops = array("I")
 
     def _give_number(self, waiting: _Map, number: int) -> None:
         del self._waiting[waiting.link.version][waiting]
@@ -315,15 +326,15 @@ class SpreadPlanner:
         """Give each waiting bucket map one of the MAX_MAPS slots in the rules. If too few are free, `step` chooses."""
         if not any(self._waiting.values()):
             return
-        for outdated in [each for each in self._numbered if not each.wanted_by]:
+        for outdated in [bucket_map for bucket_map in self._numbered if not bucket_map.wanted_by]:
             if outdated.used_by:
                 self._rewrite_in_place(outdated)
         for version, waiting in self._waiting.items():
             if len(waiting) > len(self._free[version]):
                 self._contested.add(version)
             else:
-                for each in list(waiting):
-                    self._admit(each)
+                for bucket_map in list(waiting):
+                    self._admit(bucket_map)
 
     def _admit(self, waiting: _Map) -> None:
         self._give_number(waiting, self._free[waiting.link.version].pop())
@@ -334,7 +345,7 @@ class SpreadPlanner:
         """Give slots to the waiting bucket maps by priority, evicting lower priorities. The oldest map wins a tie."""
         claims = self._claims(version)
         weakest_last = sorted(
-            (each for each in self._numbered if each.link.version == version),
+            (bucket_map for bucket_map in self._numbered if bucket_map.link.version == version),
             key=claims.__getitem__,
             reverse=True,
         )
@@ -360,7 +371,7 @@ class SpreadPlanner:
             if address.version == version
             for wanted in known.wanted.values()
         ]
-        wishes.sort(key=lambda each: (each[0], not each[1].number))
+        wishes.sort(key=lambda wish: (wish[0], not wish[1].number))
         within: dict[str, set[_Map]] = {known.namespace: set() for _, _, known in wishes}
         share = max(MAX_MAPS // max(len(within), 1), 1)
         claims = defaultdict[_Map, _Claim](lambda: _Claim.LINGERING)
@@ -382,12 +393,12 @@ class SpreadPlanner:
         if self._current in self._new or self._current in self._stale:
             return self._current
         first: dict[str, _Map] = {}
-        for each in chain(self._new, self._stale):
-            for namespace in each.namespaces or [self._addresses[min(each.used_by)].namespace]:
-                first.setdefault(namespace, each)
+        for bucket_map in chain(self._new, self._stale):
+            for namespace in bucket_map.namespaces or [self._addresses[min(bucket_map.used_by)].namespace]:
+                first.setdefault(namespace, bucket_map)
         served = self._in_line[-1:]
         line = sorted(dict.fromkeys(chain(self._in_line, first)), key=served.__contains__)
-        line = [each for each in line if each in first]
+        line = [namespace for namespace in line if namespace in first]
         self._in_line = line[1:] + line[:1]
         self._current = first[line[0]] if line else None
         return self._current
@@ -417,21 +428,25 @@ class SpreadPlanner:
         known = self._addresses[address]
         lingering = address in self._lingering
         before = known.used
-        known.used = {link: each for link, each in before.items() if link in known.wanted and each.number}
-        known.used.update((link, each) for link, each in known.wanted.items() if each.ready)
-        for each in before.values():
-            each.used_by.remove(address)
-        for each in known.used.values():
-            each.used_by.add(address)
-        for each in before.values():
-            self._drop_if_unused(each)
+        known.used = {
+            link: bucket_map
+            for link, bucket_map in before.items()
+            if link in known.wanted and bucket_map.number
+        }
+        known.used.update((link, bucket_map) for link, bucket_map in known.wanted.items() if bucket_map.ready)
+        for bucket_map in before.values():
+            bucket_map.used_by.remove(address)
+        for bucket_map in known.used.values():
+            bucket_map.used_by.add(address)
+        for bucket_map in before.values():
+            self._drop_if_unused(bucket_map)
         flags = known.how.by_client, not known.how.rule.serves(self._node), lingering
         entries = known.other_ports.union(
             SpreadAddress(link.interface, address.packed, number, *flags, bool(wanted.number and not number))
             for link, wanted in known.wanted.items()
             for number in [known.used[link].number if link in known.used else 0]
         )
-        self._commands += [each._replace(present=False) for each in known.entries - entries]
+        self._commands += [entry._replace(present=False) for entry in known.entries - entries]
         self._commands += entries - known.entries
         known.entries = entries
 
@@ -445,10 +460,12 @@ class SpreadPlanner:
         for key, neighbour in list(self._neighbours.items()):
             if wanted.get(key) != neighbour.via:
                 self._commands.append(self._neighbours.pop(key)._replace(present=False))
-        taken = {(key[0].version, each.number) for key, each in self._neighbours.items()}
+        taken = {(key[0].version, neighbour.number) for key, neighbour in self._neighbours.items()}
         for key in sorted(wanted.keys() - self._neighbours.keys()):
             candidates = (next(self._number_cycle) for _ in range(1, 2**HOP_BITS))
-            if number := next((each for each in candidates if (key[0].version, each) not in taken), 0):
+            if number := next(
+                (candidate for candidate in candidates if (key[0].version, candidate) not in taken), 0
+            ):
                 taken.add((key[0].version, number))
                 self._neighbours[key] = NeighbourNumber(number, wanted[key])
                 self._commands.append(self._neighbours[key])

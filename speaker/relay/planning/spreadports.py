@@ -43,13 +43,13 @@ class SpreadPorts:
                     # The speaker truncates port lists above MAX_PORTS, so remove the entry that marks the list as
                     # complete. The rules then assume that any port may be open.
                     wanted.discard(PortsListed(address.packed))
-                for each in ports:
-                    if each.protocol in _PROTOCOLS and 0 < each.port <= 0xFFFF:
-                        port = ServicePort(address.packed, _PROTOCOLS[each.protocol], each.port)
+                for declared in ports:
+                    if declared.protocol in _PROTOCOLS and 0 < declared.port <= 0xFFFF:
+                        port = ServicePort(address.packed, _PROTOCOLS[declared.protocol], declared.port)
                         wanted.add(port)
                         if key not in spread.services:
                             others.add(OtherPort(*port))
         return frozenset(others), [
-            *(each._replace(present=False) for each in before - wanted),
+            *(entry._replace(present=False) for entry in before - wanted),
             *wanted - before,
         ]

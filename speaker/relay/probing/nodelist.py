@@ -43,7 +43,7 @@ class NodeList:
         for name in self.current.keys() - addressed - {self._node}:
             if self.current[name].addresses:
                 self._deleted[name] = self.current[name], now + DELETED_S
-        self._deleted = {name: each for name, each in self._deleted.items() if name not in addressed}
+        self._deleted = {name: deleted for name, deleted in self._deleted.items() if name not in addressed}
         self.current = nodes
 
     def next_deadline(self) -> float | None:

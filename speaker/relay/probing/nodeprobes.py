@@ -212,7 +212,7 @@ class NodeProbes:
         if now > self._pinged_all + RETRY_S:
             self._pinged_all = now
             for name in self._voters.names():
-                if any(each.misses < majority.MISSES for each in self.table.by_node[name]):
+                if any(sibling.misses < majority.MISSES for sibling in self.table.by_node[name]):
                     self.probe_now(name, now)
 
     def show_forwarding(self, nodes: KeysView[str]) -> None:
@@ -281,7 +281,8 @@ class NodeProbes:
         if now < self._next_burst:
             return
         due = sorted(
-            (each for each in self.table.by_address.values() if each.due <= now), key=lambda each: each.due
+            (target for target in self.table.by_address.values() if target.due <= now),
+            key=lambda target: target.due,
         )
         if len(due) > BURST:
             self._next_burst = now + BURST_GAP_S
@@ -306,8 +307,8 @@ class NodeProbes:
         """When `handle_timer` is due."""
         deadlines = [self.table.nodes.next_deadline(), self.records.next_deadline()]
         if targets := self.table.by_address.values():
-            deadlines.append(max(self._next_burst, min([each.due for each in targets])))
-        return min([each for each in deadlines if each is not None], default=None)
+            deadlines.append(max(self._next_burst, min([target.due for target in targets])))
+        return min([deadline for deadline in deadlines if deadline is not None], default=None)
 
     def take_outputs(self) -> list[Output]:
         """The probes to send, and the changes of state."""
@@ -319,22 +320,22 @@ class NodeProbes:
     def settled(self) -> bool:
         """Whether every neighbour on a local segment has a result for each of its probes."""
         return not any(
-            each.state is State.PROBING
-            or each.assumed
-            or (each.state is State.PROVEN and None in each.paths.works.values())
-            for each in self.table.by_address.values()
-            if each.place.link
+            target.state is State.PROBING
+            or target.assumed
+            or (target.state is State.PROVEN and None in target.paths.works.values())
+            for target in self.table.by_address.values()
+            if target.place.link
         )
 
     @property
     def failure_is_imminent(self) -> bool:
         """Whether a verified neighbour has dropped out of the ring and not answered since, so it is about to fail."""
         targets = (
-            each
+            target
             for name in self.table.by_node.keys() & self.members.lost
-            for each in self.table.by_node[name]
+            for target in self.table.by_node[name]
         )
-        return any(each.state is State.PROVEN and not each.outlives_speaker for each in targets)
+        return any(target.state is State.PROVEN and not target.outlives_speaker for target in targets)
 
     def unpinged(self) -> Mapping[str, bytes]:
         """Return the nodes that missed their latest ping on every address, each with one of its packed addresses.
@@ -345,7 +346,7 @@ class NodeProbes:
             self._unpinged = {
                 name: targets[0].place.address.packed
                 for name, targets in self.table.by_node.items()
-                if all(each.misses for each in targets)
+                if all(target.misses for target in targets)
             }
         return self._unpinged
 
@@ -358,10 +359,12 @@ class NodeProbes:
         names = {segment.interface: segment.name for segment in self.table.segments}
         avoided = self.records.results().avoided - self._forwarding
         return [
-            ProbedNeighbour(node, address, names[link.interface] if link else "", each.shown, node in avoided)
+            ProbedNeighbour(
+                node, address, names[link.interface] if link else "", target.shown, node in avoided
+            )
             for _, targets in sorted(self.table.by_node.items())
-            for each in targets
-            for node, address, link in [each.place]
+            for target in targets
+            for node, address, link in [target.place]
         ]
 
     def _targets_changed(self) -> None:
@@ -474,8 +477,8 @@ class NodeProbes:
             target.failing_since = now
             self._set_state(target, State.SILENT)
             self.records.pings_failed(target, now)
-            for each in self.table.by_node[target.place.node]:
-                each.due = min(each.due, now + SILENT_S)
+            for sibling in self.table.by_node[target.place.node]:
+                sibling.due = min(sibling.due, now + SILENT_S)
             if not target.answered and self.members.missing_from_ring(target.place.node):
                 self.table.selection.distrust_never_seen()
 
@@ -497,7 +500,7 @@ class NodeProbes:
         if link is not None and target.relay_probe_pending:
             self._outputs.append(Probe(Kind.PROOF, address, target.sequence, service=self._service_on(link)))
             sources = sorted(set(map(self._client_of, target.paths.works)))
-            self._outputs += (Probe(Kind.PATH, address, target.sequence, source=each) for each in sources)
+            self._outputs += (Probe(Kind.PATH, address, target.sequence, source=source) for source in sources)
             target.paths.sent()
             target.relay_probe_due = now + (
                 self._backoff(target, RELAY_PROBE_RETRY_S) if failing else RELAY_PROBE_RETRY_S

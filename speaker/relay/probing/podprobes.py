@@ -260,15 +260,15 @@ class PodProbes:
     ) -> NamespaceResults:
         avoided = nodes.avoided.difference(spared)
         dead = avoided.intersection(
-            each.node
-            for each in (checks if nodes.majority else ())
-            if each.misses >= ENDPOINT_MISSES and not each.answers
-            if each.heard or each.node in nodes.heard
+            check.node
+            for check in (checks if nodes.majority else ())
+            if check.misses >= ENDPOINT_MISSES and not check.answers
+            if check.heard or check.node in nodes.heard
         )
-        in_grace = nodes.in_grace.union(each.node for each in checks if self._is_postponed(each))
+        in_grace = nodes.in_grace.union(check.node for check in checks if self._is_postponed(check))
         returning = frozenset(nodes.returning)
         uncertain = nodes.without_speaker | returning
-        serving = frozenset[bytes]().union(*(each.serving for each in checks))
+        serving = frozenset[bytes]().union(*(check.serving for check in checks))
         disputed = dead & uncertain.union(self._answering)
         return NamespaceResults(avoided, dead, (in_grace | uncertain) & avoided, disputed, returning, serving)
 
@@ -357,7 +357,7 @@ class PodProbes:
         if set(before).isdisjoint(found):
             self._start_over(check, now)
         check.missed.intersection_update(found)
-        if untried := [each for each in found if each not in check.missed]:
+        if untried := [endpoint for endpoint in found if endpoint not in check.missed]:
             check.next_endpoint = found.index(check.heard if check.heard in untried else untried[0])
 
     def _send(self, check: _NamespaceProbe, now: float) -> None:
@@ -372,7 +372,7 @@ class PodProbes:
             # On a returning node only an accepted SYN counts, and the Pod may not listen on its first port.
             targets = check.ports[endpoint] if check.node in self._returning else (endpoint,)
             self._left = max(0, self._left - (len(targets) - 1))
-            self._outputs += (Probe(Kind.ECHO, address, check.number, each) for each in targets)
+            self._outputs += (Probe(Kind.ECHO, address, check.number, target) for target in targets)
         elif check.answers:
             check.misses = 0
             self._set_answers(check, now, answers=False)

@@ -164,7 +164,7 @@ class Selection:
             not self.partial
             or name in self.sample()
             or name in self._foreign
-            or any(each.link and each.link not in self._large_links for each in self._nodes.places[name])
+            or any(place.link and place.link not in self._large_links for place in self._nodes.places[name])
             or self.needs.always(name)
             or (name not in self._members.present and self.needs.outside_ring(name))
         )

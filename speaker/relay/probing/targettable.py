@@ -105,7 +105,7 @@ class TargetTable:
         False for a node without a speaker that has never answered, because its firewall may simply drop all pings.
         """
         if self._members.without_speaker(name):
-            return any(each.answered for each in self.by_node.get(name, ()))
+            return any(target.answered for target in self.by_node.get(name, ()))
         return self._members.missing_from_ring(name)
 
     def proven(
@@ -146,7 +146,7 @@ class TargetTable:
         if not names:
             return
         working = working_links(self.by_address.values())
-        answering = {each.place.link for each in self.by_address.values() if each.answered}
+        answering = {target.place.link for target in self.by_address.values() if target.answered}
         for name in sorted(names):
             assumed = self.selection.is_assumed(name)
             seen = assumed and (name in self._members.present or name in self._members.lost)

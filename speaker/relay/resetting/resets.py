@@ -259,7 +259,7 @@ class Resets:
             needs_pings = self._begin_round(now)
         if now >= self._sweep_at:
             targets = self._by_sequence.values()
-            swept = [DeleteUnanswered(*each.key) for each in targets if now < (each.sweep_until or now)]
+            swept = [DeleteUnanswered(*target.key) for target in targets if now < (target.sweep_until or now)]
             self._outputs += swept
             self._sweep_at = now + SWEEP_GAP_S if swept else math.inf
         self._plan()
@@ -295,7 +295,7 @@ class Resets:
         return self._node_object(node).status.node_info.boot_id
 
     def _addresses_of(self, node: str) -> set[bytes | None]:
-        return {pod_address(each.address) for each in self._node_object(node).status.addresses}
+        return {pod_address(entry.address) for entry in self._node_object(node).status.addresses}
 
     def _has_replacement(self, target: _Target) -> bool:
         """Whether the target's clients can use another server. A Pod's can: the reporter never marks the last one."""
