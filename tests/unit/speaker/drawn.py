@@ -46,7 +46,7 @@ class DrawnCluster:
     cordon_chance = 0.0
 
     def __init__(self, seed):
-        self.seed = seed
+        print(f"The cluster of seed {seed}")
         self.rng = Random(seed)
         self.deciders = {node: Decider(node=node, order=Order.CURRENT) for node in NODES}
         self.racks = {}
@@ -60,10 +60,6 @@ class DrawnCluster:
         self._change_config()
         for name in self.names:
             self._change_service(name)
-
-    def __repr__(self):
-        facts = (self.racks, self.alive, self.cordoned, self.advertisements, self.services)
-        return f"VIPRING_SEED={self.seed}: {facts}"
 
     def draw_advertisements(self):
         raise NotImplementedError
@@ -107,16 +103,24 @@ class DrawnCluster:
         return nodes & service.ready if service.local else nodes
 
     def is_advertised(self, service):
-        return any(selects(each.service_selectors, "tier", service.tier) for each in self.advertisements)
+        return any(
+            selects(advertisement.service_selectors, "tier", service.tier)
+            for advertisement in self.advertisements
+        )
 
     def may_float(self, address):
         """Whether any node could take the address's packets, so that its routes may have a floating next hop."""
         for_all_nodes = [
-            each for each in self.advertisements if each.protocol == "bgp" and not each.node_selectors
+            advertisement
+            for advertisement in self.advertisements
+            if advertisement.protocol == "bgp" and not advertisement.node_selectors
         ]
         return all(
             not service.local
-            and any(selects(each.service_selectors, "tier", service.tier) for each in for_all_nodes)
+            and any(
+                selects(advertisement.service_selectors, "tier", service.tier)
+                for advertisement in for_all_nodes
+            )
             for service in self.users(address).values()
             if self.is_advertised(service)
         )

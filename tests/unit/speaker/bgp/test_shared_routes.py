@@ -81,18 +81,24 @@ class Aggregating(DrawnCluster):
         routes = {}
         for prefix, pairs in self.contributions(node).items():
             addresses = {address for address, _ in pairs}
-            advertisements = [each for _, each in pairs if not each.peers or peer.name in each.peers]
+            advertisements = [
+                advertisement
+                for _, advertisement in pairs
+                if not advertisement.peers or peer.name in advertisement.peers
+            ]
             if not advertisements:
                 continue
             floats = all(map(self.may_float, addresses))
             backup = all(self.is_backup(node, address) for address in addresses)
-            communities = {community for each in advertisements for community in each.communities}
+            communities = {
+                community for advertisement in advertisements for community in advertisement.communities
+            }
             routes[prefix] = Route(
                 next_hop=self.deciders[node].next_hop(node, peer) if floats else None,
-                local_pref=0 if backup else max(each.localpref for each in advertisements),
+                local_pref=0 if backup else max(advertisement.localpref for advertisement in advertisements),
                 communities=frozenset(communities | {GRACEFUL_SHUTDOWN} if backup else communities),
                 large_communities=frozenset((64512, 0, community) for community in communities),
-                as_path_prepend=max(each.as_path_prepend for each in advertisements),
+                as_path_prepend=max(advertisement.as_path_prepend for advertisement in advertisements),
             )
         return routes
 
@@ -100,7 +106,6 @@ class Aggregating(DrawnCluster):
 def states():
     first = chosen_seed()
     for seed in range(first, first + CLUSTERS):
-        print(f"Cluster {seed}")
         yield from Aggregating(seed).states(CHANGES)
 
 

@@ -122,7 +122,6 @@ RULES = (
 def test_every_rule_holds_after_every_change():
     first = chosen_seed()
     for seed in range(first, first + CLUSTERS):
-        print(f"Cluster {seed}")
         for cluster in Sharing(seed).states(CHANGES):
             for rule in RULES:
                 rule(cluster, SHARED)

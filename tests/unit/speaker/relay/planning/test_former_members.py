@@ -74,9 +74,8 @@ class Moving(Bench):
             fresh.update(reachable, frozenset())
             members = self.members_of(address)
             assert sorted(members) == sorted({*fresh.group(), *self.former_members(address) & reachable})
-            successor = (
-                fresh.next_hop(members, "n1") if "n1" in members else self.planner.groups(address)[0].next_hop
-            )
+            [group] = self.planner.groups(address)
+            successor = group.next_hop
             assert successor in members
             assert next_hops[address.packed] == addresses_of(successor)[0].ip.packed
 
