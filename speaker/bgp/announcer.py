@@ -115,7 +115,7 @@ class Bgp(Announcer, Advertiser):
         # If an aggregate prefix that covers an address is already advertised, no new route is sent for the address. So
         # record it as announced here.
         for address in here:
-            notices += self._record_advertised(address)
+            notices += self._note_existing_routes(address)
         self._update(changed)
         self._peers_due |= decisions.peers_changed
         return notices + self._reconcile_peers()
@@ -212,7 +212,7 @@ class Bgp(Announcer, Advertiser):
     def _hop(self, peer: Peer) -> Address | None:
         return self._decider.next_hop(self._node, peer)
 
-    def _record_advertised(self, address: Address) -> list[Notice]:
+    def _note_existing_routes(self, address: Address) -> list[Notice]:
         notices: list[Notice] = []
         for name in self._advertised_to(address):
             notices += self.announced.reported(address, name)

@@ -128,7 +128,7 @@ def records():
         (lambda _: None, True),
         (lambda records: setattr(records.n1, "answered_at", -math.inf), False),
         (lambda records: records.members.left.add("n1"), False),
-        (Records.has_no_speaker, False),
+        (Records.loses_its_speaker, False),
     ],
     ids=["member", "never-answered", "left", "no-speaker"],
 )
