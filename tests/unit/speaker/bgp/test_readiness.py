@@ -179,7 +179,7 @@ class Others:
         self.asked = []
         self.send, self.receive = anyio.create_memory_object_stream()
 
-    async def first(self, hosts, wanted):
+    async def scrape_until(self, hosts, wanted):
         if not hosts:
             return None
         self.asked.append(hosts)
@@ -244,5 +244,5 @@ async def test_a_node_without_an_address_is_looked_up_in_the_api():
         return SimpleNamespace(items=[SimpleNamespace(status=BgpStatus("n2", "web", "default", ("tor",)))])
 
     survey = SessionScraper(SimpleNamespace(list_page=list_page), namespace="lb", port=1)
-    assert await survey.first({"n2": ""}, bool) == OtherSession("n2", "tor", WEB)
+    assert await survey.scrape_until({"n2": ""}, bool) == OtherSession("n2", "tor", WEB)
     assert (asked, survey.silent) == (["metallb.io/node in (n2)"], ["n2"])

@@ -15,23 +15,23 @@ def only_lan(address):
 
 def test_only_addresses_that_are_still_in_a_pool_are_kept():
     last = LastAddresses()
-    assert last.addresses(OVERWRITTEN, (LAN, WAN), only_lan, {}, {}) == last.kept(WEB) == (LAN,)
+    assert last.resolve(OVERWRITTEN, (LAN, WAN), only_lan, {}, {}) == last.kept(WEB) == (LAN,)
 
 
 def test_with_nothing_to_keep_the_status_counts():
     last = LastAddresses()
-    assert last.addresses(OVERWRITTEN, (WAN,), only_lan, {}, {}) == (OUTSIDE,)
+    assert last.resolve(OVERWRITTEN, (WAN,), only_lan, {}, {}) == (OUTSIDE,)
     assert last.kept(WEB) == ()
 
 
 def test_a_deleted_service_does_not_take_a_kept_address_away():
-    assert LastAddresses().addresses(OVERWRITTEN, (LAN,), only_lan, {LAN: ["default/deleted"]}, {}) == (LAN,)
+    assert LastAddresses().resolve(OVERWRITTEN, (LAN,), only_lan, {LAN: ["default/deleted"]}, {}) == (LAN,)
 
 
 def test_a_deleted_service_is_not_told_to_give_its_address_up():
     last = LastAddresses()
     heir = balancer([LAN], name="heir")
-    last.addresses(OVERWRITTEN, (LAN,), only_lan, {}, {})
+    last.resolve(OVERWRITTEN, (LAN,), only_lan, {}, {})
     assert last.losers(heir, [WEB], {WEB: OVERWRITTEN}) == [WEB]
     assert last.losers(heir, [WEB], {}) == []
 
