@@ -1,7 +1,8 @@
 """The one table of the annotations and labels that vipring reads on users' objects, and the parsers of their values.
 
-Speakers and controllers keep only these annotations of a Service, and none of a Node. `vipring status` and `plan` report
-a misspelt key, and a value that the entry's parser rejects on a Service, a `metallb.io` resource or the ConfigMap.
+Speakers and controllers keep only these annotations of a Service, and none of a Node. `vipring status` and `plan`
+report a misspelt key, and a value that the entry's parser rejects on a Service, a `metallb.io` resource or the
+ConfigMap.
 """
 
 from __future__ import annotations

@@ -41,14 +41,18 @@ class Limit(StrEnum):
 
 
 _WORDS: Final = {
-    Limit.LABELS: f"more than {MAX_LABELS} labels, or {MAX_LABEL_TEXT:,} characters in them, so no serviceSelectors select it",
+    Limit.LABELS: (
+        f"more than {MAX_LABELS} labels, or {MAX_LABEL_TEXT:,} characters in them, "
+        "so no serviceSelectors select it"
+    ),
     Limit.PORTS: f"more than {MAX_PORTS} ports, so its shared address is spread only if it asks for that itself",
     Limit.INGRESS: f"more than {MAX_INGRESS} entries in its status, so the further ones are ignored",
     Limit.EXTERNAL_IPS: (
         f"more than {MAX_EXTERNAL_IPS} entries in spec.externalIPs, so the further ones may be given to other Services"
     ),
     Limit.ENDPOINTS: (
-        f"more than {MAX_ENDPOINTS:,} endpoints, so it is not spread, and the relay does not avoid its Pods on a dead node"
+        f"more than {MAX_ENDPOINTS:,} endpoints, so it is not spread, "
+        "and the relay does not avoid its Pods on a dead node"
     ),
 }
 

@@ -160,7 +160,7 @@ class StatusObjects:
         self._seen: set[str] = set()
         """The names of the objects to check in the next repair pass, after a watch event or a write conflict."""
         self._wrong: dict[str, list[str]] = {}
-        """The names of the objects that another program has changed and that await correction, grouped by `_subject`."""
+        """The names of the objects that another program has changed and that await correction, by `_subject`."""
         self._writing = ""
         self._news = anyio.Event()
 

@@ -1,7 +1,8 @@
 """The bounds on every YAML text that vipring reads (docs/limits.md). Pure.
 
-An alias repeats what its anchor holds, aliases included, so 700 bytes can stand for billions of values. The bounds are checked
-on the parser's events, before anything is built of them. A merge key (`<<`) counts as the aliases that it names.
+An alias repeats what its anchor holds, aliases included, so 700 bytes can stand for billions of values. The bounds are
+checked on the parser's events, before anything is built of them. A merge key (`<<`) counts as the aliases that it
+names.
 """
 
 from __future__ import annotations

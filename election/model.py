@@ -33,9 +33,9 @@ class ServiceView:
     """A Service with at least one address.
 
     `key` is `namespace/name`; `local` is externalTrafficPolicy Local; `weights` are the summed preference
-    weights of nodes (0 where absent), used under Order.CURRENT only. `scope` is None where advertisements select every node.
-    `routed` are the nodes that have a BGP peer for its routes; it is empty for layer 2. `spread`: the Service or its
-    pool asks for spreading. `affinity`: it is spread, and has sessionAffinity ClientIP.
+    weights of nodes (0 where absent), used under Order.CURRENT only. `scope` is None where advertisements select every
+    node. `routed` are the nodes that have a BGP peer for its routes; it is empty for layer 2. `spread`: the Service or
+    its pool asks for spreading. `affinity`: it is spread, and has sessionAffinity ClientIP.
     """
 
     key: str
@@ -95,7 +95,8 @@ class Reason(enum.StrEnum):
     )
     NODE_IN_MAINTENANCE = (
         "nodeInMaintenance",
-        "in maintenance (its label vipring.io/maintenance, or a cordon), or shutting down: announces only what no other node can",
+        "in maintenance (its label vipring.io/maintenance, or a cordon), or shutting down: "
+        "announces only what no other node can",
     )
     SEGMENT_LOST = (
         "segmentLost",

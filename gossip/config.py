@@ -1,4 +1,4 @@
-"""The settings of a ring node: those of memberlist under the same names, and limits on the resources that peers can use."""
+"""The settings of a ring node: those of memberlist under the same names, and limits on what peers can use up."""
 
 from dataclasses import dataclass, fields
 from typing import Final
@@ -34,8 +34,9 @@ class SwimConfig:
     probe_interval_s: float = 1.0
     """One member is probed each interval. Shorter finds failures sooner and costs packets in proportion."""
     probe_timeout_s: float = 0.5
-    """How long to wait for a direct ack before indirect pings. Use about the 99th percentile of the round-trip time, and
-    less than the probe interval.
+    """How long to wait for a direct ack before indirect pings.
+
+    Use about the 99th percentile of the round-trip time, and less than the probe interval.
     """
     indirect_checks: int = 3
     """How many members receive an indirect ping request when a direct ping fails."""
@@ -112,7 +113,10 @@ class SwimConfig:
     max_buffered_bytes: int = 40 * 1024 * 1024
     """The maximum total size of the data buffered for unfinished streams."""
     max_user_bytes: int = 2 * 1024 * 1024
-    """The maximum size of one application message or state on a stream. serf's state takes about 40 bytes per member."""
+    """The maximum size of one application message or state on a stream.
+
+    serf's state takes about 40 bytes per member.
+    """
     max_decompressed_bytes: int = 8 * 1024 * 1024
     """The maximum decompressed size of a stream. The largest member table with full metadata takes 5 MiB. LZW in Python
     needs two seconds for that, so it runs in slices. A datagram may expand to 64 KiB.
@@ -135,7 +139,8 @@ class SwimConfig:
             )
         if self.probe_timeout_s >= self.probe_interval_s:
             raise ConfigError(
-                f"probe_timeout_s: is {self.probe_timeout_s}; less than probe_interval_s ({self.probe_interval_s}) is allowed"
+                f"probe_timeout_s: is {self.probe_timeout_s}; "
+                f"less than probe_interval_s ({self.probe_interval_s}) is allowed"
             )
         if not self.delegate_protocol_min <= self.delegate_protocol_version <= self.delegate_protocol_max:
             raise ConfigError(
@@ -179,7 +184,10 @@ class SwimConfig:
 
     @property
     def versions(self) -> Versions:
-        """The minimum, maximum and current version of memberlist's protocol and of the application's, as sent to peers."""
+        """The protocol versions that peers are sent.
+
+        They are the minimum, maximum and current version of memberlist's protocol, and then of the application's.
+        """
         return Versions(
             1,
             5,

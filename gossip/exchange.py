@@ -51,7 +51,7 @@ class _Stream:
         "reader",
         "reported_as",
         "seq",
-    )  # fmt: skip
+    )
 
     def __init__(
         self,
@@ -165,7 +165,7 @@ class Exchanges:
         self._context.emit(OpenStream(number, stream.peer, stream.purpose, data))
 
     def _dial_again(self, stream: _Stream, now: float) -> bool:
-        """Retry a failed request on a new stream with the next encryption key, in case the peer lacks the one just used.
+        """Retry a failed request on a new stream with the next encryption key, in case the peer lacks the last one.
 
         Return False if the peer never accepted the connection, or no key is left.
         """

@@ -53,7 +53,10 @@ class Meta:
     ignores_label: bool = False
     """The member is configured to ignore the label that excludes a node from load balancers."""
     always_ignores_label: bool = False
-    """The member ignores the label that excludes a node from load balancers, even if MetalLB honoured it in this cluster."""
+    """The member ignores the label that excludes a node from load balancers.
+
+    That holds even if MetalLB honoured the label in this cluster.
+    """
     label_inherited: bool = False
     """The member honours the label that excludes a node from load balancers, because MetalLB does or did so in this
     cluster. This overrides the setting in `ignores_label`.
@@ -92,7 +95,7 @@ class Meta:
     api_unready: bool = False
     """The member has found its own node's API server not ready (speaker/ring/apiserver.py)."""
     api_yielded: tuple[Network, ...] = ()
-    """The prefix in `lost` that is the API servers' address, while the member gives that up for its API server's sake."""
+    """The API servers' address as a prefix in `lost`, while the member gives it up for its API server's sake."""
 
     def encode(self) -> bytes:
         """Return the metadata in its wire format.

@@ -59,7 +59,7 @@ burst.
 """
 
 _BATCHES: Final = 32
-"""After this many batches of datagrams, timers run even if the socket is not empty, so that a flood cannot starve them."""
+"""After this many batches of datagrams, timers run even if more are waiting, so that a flood cannot starve them."""
 
 _DATAGRAM: Final = 65_536
 _EVENTS: Final = 4096

@@ -283,7 +283,7 @@ class Membership:
         self.dead(Dead(member.incarnation, name, self.me.name), now)
 
     def set_meta(self, meta: bytes, now: float, *, urgent: bool = False) -> None:
-        """Advertise new metadata, `meta_min_interval_s` after the last change at the earliest, or at once if `urgent`."""
+        """Advertise new metadata: at once if `urgent`, or else at least `meta_min_interval_s` after the last change."""
         self._meta_wanted = checked_meta(meta)
         if urgent:
             self._meta_since = float("-inf")

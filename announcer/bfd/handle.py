@@ -1,4 +1,7 @@
-"""The speaker's handle of BFD's process, which runs only while there are sessions and is restarted when it dies or hangs."""
+"""The speaker's handle of BFD's process.
+
+That process runs only while there are sessions, and is restarted when it dies or hangs.
+"""
 
 from __future__ import annotations
 

@@ -183,7 +183,7 @@ class Session:
         Each refusal rotates `_offers`, the sets of address families to try.
         """
         self._offered_again = False
-        """Whether this side has already reconnected in order to add to its OPEN an address family that the peer supports.
+        """Whether this side has already reconnected to add to its OPEN an address family that the peer supports.
 
         This guards against a reconnect loop. Cleared when a session is established.
         """
@@ -193,7 +193,7 @@ class Session:
         self.hold_s = 0
         """The hold time that was last negotiated."""
         self.restart_refused = False
-        """Whether the peer refused connections after a graceful restart, for about as long as it kept the old routes."""
+        """Whether the peer refused connections after a graceful restart, about as long as it kept the old routes."""
         self._attempt_at: float | None = None
         self._expires_at: float | None = None
         self._keepalive_at: float | None = None

@@ -1,7 +1,8 @@
 """Starts a child process. It gets one end of a socket pair, and calls `announcer.child.setup.setup` with it first.
 
-A forked child keeps every module that was loaded before the fork, so this one imports next to nothing. It uses `_socket`,
-the compiled half of `socket`: the other half brings enumerations and `selectors`, 0.25 MB with those of `signal`.
+A forked child keeps every module that was loaded before the fork, so this one imports next to nothing. It uses
+`_socket`, the compiled half of `socket`: the other half brings enumerations and `selectors`, 0.25 MB with those of
+`signal`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Whether this node's kernel answers ARP for the Services' addresses, which kube-proxy's IPVS mode puts on an interface."""
+"""Whether this node's kernel answers ARP for the Services' addresses.
+
+kube-proxy's IPVS mode puts those on an interface.
+"""
 
 import fcntl
 import socket

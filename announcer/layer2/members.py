@@ -203,7 +203,7 @@ class MemberFrames:
             self._claims.found(address, trailer, now)
 
     def _receive_news(self, interface: int, heard: Said, trailer: Trailer, now: float) -> None:
-        """Handle a verified frame in which a member announces an address, or asks this node to take the address over."""
+        """Handle a verified frame in which a member announces an address, or asks this node to take it over."""
         address = heard.sender_ip
         name = trailer.name
         at_home = self._neighbours.selection.is_home(interface, address)

@@ -355,7 +355,7 @@ class ResponderCore:
             self._drain_outputs(now)
 
     def set_down(self, interfaces: Iterable[InterfaceView], *, now: float) -> None:
-        """Record the subnets of interfaces that are down, so that their addresses are not claimed on another segment."""
+        """Record the subnets of interfaces that are down, so that their addresses are claimed on no other segment."""
         if self._neighbours.selection.learn(interfaces):
             self._claims.interfaces_changed(now)
             self._drain_outputs(now)

@@ -68,7 +68,7 @@ class UnsignedFrames:
         return True
 
     def answer(self, interface: int, probe: Said, reply: bytes, now: float) -> bytes:
-        """Return `reply` for a member's unsigned unicast probe, flagged if the member is allowed to take the address."""
+        """Return `reply` for a member's unsigned unicast probe, flagged if the member may take the address."""
         if probe.destination == BROADCAST or not self._neighbours.selection.is_home(
             interface, probe.target_ip
         ):

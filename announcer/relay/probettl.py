@@ -1,4 +1,7 @@
-"""The TTL of the speakers' and the reporters' TCP probes, by which announcer/relay/ruleset/synrules.py lets them pass."""
+"""The TTL of the speakers' and the reporters' TCP probes.
+
+announcer/relay/ruleset/synrules.py recognises them by it, and lets them pass.
+"""
 
 import _socket as socket
 from typing import Final

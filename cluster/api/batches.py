@@ -15,7 +15,7 @@ class Batches:
         self._changed.set()
 
     async def next(self) -> None:
-        """Wait until `changed` has been called, and then until the time since this call is a multiple of `interval_s`."""
+        """Wait for a call of `changed`, and then until the time since this call is a multiple of `interval_s`."""
         began = anyio.current_time()
         await self._changed.wait()
         await anyio.sleep(self._interval_s - (anyio.current_time() - began) % self._interval_s)

@@ -277,7 +277,7 @@ class ApiClient:
         return decoded(await self.raw("PATCH", path, data, content_type, **params), model, path)
 
     async def certified_names(self) -> tuple[tuple[str, str], ...]:
-        """Return the server certificate's subjectAltName entries as (type, value), or nothing if it was not verified."""
+        """Return the server certificate's subjectAltName entries as (type, value), or nothing if it is unverified."""
         async with self._exchange("GET", "/version", {}, None, {}) as response:
             tls = response.extensions["network_stream"].get_extra_info("ssl_object")
             return tuple((tls.getpeercert() if tls else {}).get("subjectAltName", ()))

@@ -1,10 +1,11 @@
 """Detects API server outages and etcd restores for one list-and-watch. Pure; time is monotonic seconds.
 
-After a restore of etcd the resourceVersions restart below ours. The server still accepts a watch from ours, which then misses
-changes. A restore needs all API servers stopped. So an outage is followed by a list, and a shorter interruption by a comparison
-of versions (docs/decisions/075-restore.md).
+After a restore of etcd the resourceVersions restart below ours. The server still accepts a watch from ours, which then
+misses changes. A restore needs all API servers stopped. So an outage is followed by a list, and a shorter interruption
+by a comparison of versions (docs/decisions/075-restore.md).
 
-Two state machines decide that. Both get every `Event`, and an event that is not in a state's row leaves that state as it is.
+Two state machines decide that. Both get every `Event`, and an event that is not in a state's row leaves that state
+as it is.
 
 `Version` says how far our resourceVersion can be trusted, and so what to ask for next:
 
@@ -19,10 +20,11 @@ Two state machines decide that. Both get every `Event`, and an event that is not
 
     ANSWERING     The server responds.
     INTERRUPTED   It has not answered since some moment. A status from 500 up is no answer, because proxies send those.
-    REFUSING      The interruption goes on, but the server has refused even the comparison. It gets no list until it answers.
+    REFUSING      The interruption goes on, but the server has refused even the comparison.
+                  It gets no list until it answers.
 
-The machines meet in one place: an interruption that has lasted too long becomes the event OUTAGE. That is checked before each
-new attempt (`before_retry`), and when an answer ends the interruption (`handle`).
+The machines meet in one place: an interruption that has lasted too long becomes the event OUTAGE. That is checked
+before each new attempt (`before_retry`), and when an answer ends the interruption (`handle`).
 """
 
 from __future__ import annotations

@@ -87,7 +87,8 @@ def plugin_login(
         from kubernetes import client, config
     except ImportError as error:
         raise CredentialsError(
-            f"{where}: context {context!r} logs in by a plugin, which needs the Python package kubernetes beside vipring: "
+            f"{where}: context {context!r} logs in by a plugin, "
+            "which needs the Python package kubernetes beside vipring: "
             "pipx inject vipring kubernetes, or pip install kubernetes"
         ) from error
 

@@ -67,7 +67,8 @@ class Skipped(msgspec.Struct, frozen=True):
 class Page(msgspec.Struct, Generic[T], frozen=True):
     """One page of a list; `skipped` are the objects that did not decode.
 
-    `next_limit` is the number of objects to ask for next at most, since a page must fit MAX_OBJECT_BYTES. It is 0 if unknown.
+    `next_limit` is the number of objects to ask for next at most, since a page must fit MAX_OBJECT_BYTES. It is 0 if
+    unknown.
     """
 
     items: list[T]

@@ -101,8 +101,8 @@ def parse_config(text: str) -> Config:
         except ConfigError as error:
             if any(resembles(each[:100].lower(), ["password"]) for each in file.bgp_communities or ()):
                 raise ConfigError(
-                    "bgp-communities: must hold communities only, such as no-export: 65535:65281; the password there belongs "
-                    "to a peer"
+                    "bgp-communities: must hold communities only, such as no-export: 65535:65281; "
+                    "the password there belongs to a peer"
                 ) from None
             raise ConfigError(f'bgp-communities.{named}: parsing community "{named}": {error}') from None
     prefixes: list[Prefix] = []

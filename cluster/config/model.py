@@ -18,7 +18,7 @@ from cluster.config.selectors import Selector as Selector  # noqa: PLC0414 - par
 
 PoolProtocol: TypeAlias = Literal["layer2", "bgp"]
 Source: TypeAlias = Literal["configmap", "resources"]
-"""How a configuration is written: as the ConfigMap of MetalLB up to v0.12, or as the `metallb.io` resources of later ones."""
+"""How a configuration is written: as MetalLB's ConfigMap up to v0.12, or as its later `metallb.io` resources."""
 LargeCommunity: TypeAlias = tuple[int, int, int]
 """A BGP large community: three 32-bit numbers (RFC 8092)."""
 
@@ -58,10 +58,10 @@ class Layer2Advertisement:
 class BgpAdvertisement:
     """How each address of the pool becomes a route.
 
-    `aggregation_length` and `aggregation_length_v6` are the prefix lengths of an IPv4 and an IPv6 route. `communities` are
-    32-bit values (upper half the AS number, RFC 1997), `localpref` is sent to internal peers only. `peers` names the routers
-    that get the route; without a name all of them do. The selectors say which nodes announce it, and for which Services.
-    `as_path_prepend` is the number of extra copies of the nodes' AS in the AS path.
+    `aggregation_length` and `aggregation_length_v6` are the prefix lengths of an IPv4 and an IPv6 route. `communities`
+    are 32-bit values (upper half the AS number, RFC 1997), `localpref` is sent to internal peers only. `peers` names
+    the routers that get the route; without a name all of them do. The selectors say which nodes announce it, and for
+    which Services. `as_path_prepend` is the number of extra copies of the nodes' AS in the AS path.
     """
 
     protocol: ClassVar[PoolProtocol] = "bgp"

@@ -81,6 +81,6 @@ def _range(part: str) -> tuple[Address, Address, Network]:
 
 def _refuse(part: str) -> NoReturn:
     raise ConfigError(
-        f"{_PATH}: invalid next hop {one_word(part)}: must be free addresses of the routers' network with its length, such as "
-        "192.0.2.10-192.0.2.13/24"
+        f"{_PATH}: invalid next hop {one_word(part)}: must be free addresses of the routers' network "
+        "with its length, such as 192.0.2.10-192.0.2.13/24"
     )

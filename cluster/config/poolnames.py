@@ -35,6 +35,7 @@ def named_pools(names: Collection[str], text: str, where: str) -> tuple[set[str]
     remarks = []
     if unknown:
         remarks.append(
-            f"{where}: no pool is called {few(unknown)}: must be names of pools with commas between them, or * for every pool"
+            f"{where}: no pool is called {few(unknown)}: "
+            "must be names of pools with commas between them, or * for every pool"
         )
     return set(names) if every else wanted, every, remarks

@@ -258,7 +258,10 @@ def _explained(error: str) -> str:
     return f"{path or 'the document'}: {problem}"
 
 
-_HIDDEN: Final = "unknown field, not shown as it may be a part of a password: does a value lack its quotes, or a colon the blank after it?"
+_HIDDEN: Final = (
+    "unknown field, not shown as it may be a part of a password: "
+    "does a value lack its quotes, or a colon the blank after it?"
+)
 
 
 def _unknown(field: str, path: str, place: str) -> str:

@@ -169,7 +169,7 @@ class Sources:
 
     @property
     def both(self) -> bool:
-        """Whether both a ConfigMap configuration and IPAddressPools exist, so that `source` must choose between them."""
+        """Whether both a ConfigMap configuration and IPAddressPools exist, so that `source` must choose one."""
         return bool(self.resources[POOL]) and (self._config_map is not None or bool(self._last_good.pools))
 
     @property
@@ -313,11 +313,17 @@ class Sources:
                 others = self.verdict().found
                 valid = others.rest if isinstance(others, Refusal) else others
                 rest = max(found, valid or found, key=self._advertised)
-            why = f"{few(sorted(self._needed['resources']))}, and the IPAddressPools have none for others: delete one of the two"
+            why = (
+                f"{few(sorted(self._needed['resources']))}, and the IPAddressPools have none for others: "
+                "delete one of the two"
+            )
         elif self.barred and (
             lost := [key for key, each in self._shown.items() if _from_other_pool(each, found)]
         ):
-            why = f"{few(sorted(lost))}, and IPAddressPools may not be listed: apply the roles of manifests/vipring.yaml"
+            why = (
+                f"{few(sorted(lost))}, and IPAddressPools may not be listed: "
+                "apply the roles of manifests/vipring.yaml"
+            )
         else:
             return found
         return Refusal(f"the ConfigMap has no pool for {why}", rest)
@@ -328,7 +334,10 @@ class Sources:
 
     def _unused(self, source: Source, config_map: str) -> str:
         if source == "resources":
-            return f"{config_map} is not in force, the metallb.io resources are: delete the ConfigMap, or it may come into force again"
+            return (
+                f"{config_map} is not in force, the metallb.io resources are: "
+                "delete the ConfigMap, or it may come into force again"
+            )
         cure = "delete the ConfigMap to use them"
         if self._needed["configmap"] or self._needed[None]:
             cure = "their pools lack addresses that Services have"

@@ -12,7 +12,8 @@ class Allocation(Remedy):
         "noPool",
         "There is no IPAddressPool",
         "Create an IPAddressPool with free addresses in spec.addresses, and an advertisement for it, both in namespace "
-        "{namespace}. If you have already, set their metadata.namespace to {namespace}, because vipring reads no other.",
+        "{namespace}. If you have already, set their metadata.namespace to {namespace}, "
+        "because vipring reads no other.",
     )
     NO_CONFIG_MAP = (
         "noConfigMap",
@@ -48,7 +49,8 @@ class Allocation(Remedy):
     NO_AUTOMATIC_POOL = (
         "noAutomaticPool",
         "every pool has autoAssign: false",
-        "Give {service} the annotation {domain}/address-pool with a pool's name, or set <autoAssign> of {pool} to true.",
+        "Give {service} the annotation {domain}/address-pool with a pool's name, "
+        "or set <autoAssign> of {pool} to true.",
     )
     POOL_LACKS_FAMILY = (
         "poolLacksFamily",
@@ -98,7 +100,8 @@ class Allocation(Remedy):
     TWO_POOLS = (
         "twoPools",
         "are in different pools",
-        "Request both addresses from one pool in {request} of {service}, or put both ranges into <addresses> of one pool.",
+        "Request both addresses from one pool in {request} of {service}, "
+        "or put both ranges into <addresses> of one pool.",
     )
     ONE_CLUSTER_IP = (
         "oneClusterIP",

@@ -11,8 +11,9 @@ class Announcement(Remedy):
     NO_ADVERTISEMENT = (
         "noAdvertisement",
         "no valid L2Advertisement or BGPAdvertisement selects its pool",
-        "Create an L2Advertisement in namespace {namespace} with {pool_name} in spec.ipAddressPools, or add the pool to "
-        "that field of an existing one. If you use BGP, do the same with a BGPAdvertisement. An advertisement in "
+        "Create an L2Advertisement in namespace {namespace} with {pool_name} in spec.ipAddressPools, "
+        "or add the pool to that field of an existing one. "
+        "If you use BGP, do the same with a BGPAdvertisement. An advertisement in "
         "another namespace is ignored.",
     )
     SERVICE_NOT_SELECTED = (
@@ -24,8 +25,9 @@ class Announcement(Remedy):
     NO_PODS = (
         "noEndpoints",
         "no ready endpoint (0 known)",
-        "Unless its Pods are scaled to zero, correct spec.selector{now} of {service}, so that it matches the labels of its "
-        "Pods, which must be in the same namespace. `kubectl get pods -n {service_namespace} --show-labels` lists them.",
+        "Unless its Pods are scaled to zero, correct spec.selector{now} of {service}, "
+        "so that it matches the labels of its Pods, which must be in the same namespace. "
+        "`kubectl get pods -n {service_namespace} --show-labels` lists them.",
     )
     NO_SELECTOR = (
         "noSelector",
@@ -35,8 +37,8 @@ class Announcement(Remedy):
     PODS_NOT_READY = (
         "noReadyEndpoint",
         "no ready endpoint",
-        "The selector of {service} finds Pods, but none is ready. Correct their readinessProbe, or the fault that keeps "
-        "them from starting. `kubectl describe pods -n {service_namespace}` names it.",
+        "The selector of {service} finds Pods, but none is ready. Correct their readinessProbe, "
+        "or the fault that keeps them from starting. `kubectl describe pods -n {service_namespace}` names it.",
     )
     NO_NODE_SELECTED = (
         "noMatchingAdvertisement",
@@ -65,13 +67,15 @@ class Announcement(Remedy):
     NODE_EXCLUDED = (
         "nodeLabeledExcludeBalancers",
         "the nodes have the label exclude-from-external-load-balancers",
-        "Remove the label with `kubectl label node {node_name} node.kubernetes.io/exclude-from-external-load-balancers-`, "
+        "Remove the label with "
+        "`kubectl label node {node_name} node.kubernetes.io/exclude-from-external-load-balancers-`, "
         "or give the speakers --ignore-exclude-lb (in the chart, speaker.ignoreExcludeLB=true).",
     )
     NETWORK_UNAVAILABLE = (
         "nodeNetworkUnavailable",
         "the nodes have the condition NetworkUnavailable",
-        "Restart the network plugin's Pod on {nodes}, because that plugin clears the Node's condition NetworkUnavailable.",
+        "Restart the network plugin's Pod on {nodes}, "
+        "because that plugin clears the Node's condition NetworkUnavailable.",
     )
     NODE_UNKNOWN = (
         "nodeUnknown",
@@ -130,7 +134,8 @@ class Announcement(Remedy):
         "conflicted",
         "says by ARP that it has",
         "If the address is moving to this cluster, remove it from the other machine. Otherwise take it out of "
-        "<addresses> of {pool}, or find that MAC address in your switch or DHCP server and give its machine another one.",
+        "<addresses> of {pool}, or find that MAC address in your switch or DHCP server "
+        "and give its machine another one.",
     )
     NOT_IN_POOL = (
         "ipNotAllowed",
@@ -174,8 +179,8 @@ class Owner(Remedy):
     NO_SPEAKER = (
         "noSpeaker",
         "no speaker runs",
-        "Install the speakers in namespace {namespace} (in the chart, speaker.enabled=true), or let the nodeSelector and "
-        "the tolerations of their DaemonSet select a node.",
+        "Install the speakers in namespace {namespace} (in the chart, speaker.enabled=true), "
+        "or let the nodeSelector and the tolerations of their DaemonSet select a node.",
     )
     DOWN = (
         "down",
@@ -185,7 +190,8 @@ class Owner(Remedy):
     NO_INTERFACE = (
         "noInterface",
         "noInterface",
-        "Bring up an Ethernet interface with an address on {nodes}, or take it out of the speakers' excluded interfaces.",
+        "Bring up an Ethernet interface with an address on {nodes}, "
+        "or take it out of the speakers' excluded interfaces.",
     )
     ASKING = (
         "asking",
@@ -217,6 +223,7 @@ class Owner(Remedy):
     ROUTES_NOT_TAKEN = (
         "routesNotTaken",
         "no router takes",
-        "On the router, activate unicast routes of the address's IP family for the nodes, and give each node an address "
-        "of that family in the router's network. A route with hundreds of communities cannot be sent either.",
+        "On the router, activate unicast routes of the address's IP family for the nodes, "
+        "and give each node an address of that family in the router's network. "
+        "A route with hundreds of communities cannot be sent either.",
     )

@@ -12,7 +12,8 @@ class Start(Remedy):
         "podSecurity",
         "violates PodSecurity",
         "The speakers need the host's network. Run `kubectl label --overwrite namespace {namespace} "
-        "pod-security.kubernetes.io/enforce=privileged`, and then `kubectl rollout restart -n {namespace} daemonset/{daemon_set}`.",
+        "pod-security.kubernetes.io/enforce=privileged`, "
+        "and then `kubectl rollout restart -n {namespace} daemonset/{daemon_set}`.",
     )
     NOT_ADMITTED = (
         "notAdmitted",
@@ -54,8 +55,8 @@ class Start(Remedy):
     CRASH = (
         "crash",
         "CrashLoopBackOff",
-        "If port 7472 or 7946 is in use on {nodes}, stop that program, which is often an old MetalLB. Otherwise correct "
-        "the flag or the file that the last line of the Pod's log names.",
+        "If port 7472 or 7946 is in use on {nodes}, stop that program, which is often an old MetalLB. "
+        "Otherwise correct the flag or the file that the last line of the Pod's log names.",
     )
     UNSCHEDULABLE = (
         "unschedulable",

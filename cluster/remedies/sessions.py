@@ -67,8 +67,9 @@ class Session(Remedy):
     INTERFACE = (
         "interface",
         "this node has no interface",
-        "Correct spec.interface or spec.vrf of {peer}, or leave {nodes} out with <nodeSelectors>. The interface must be "
-        "up with IPv6, and the router must send router advertisements on it. A link-local <peerAddress> may need its "
+        "Correct spec.interface or spec.vrf of {peer}, or leave {nodes} out with <nodeSelectors>. "
+        "The interface must be up with IPv6, and the router must send router advertisements on it. "
+        "A link-local <peerAddress> may need its "
         "interface, as in fe80::1%eth0.",
     )
     OTHER_DAEMON = (

@@ -17,8 +17,9 @@ _FILTERED_SCORE: Final = 10 * _LOSS_WEIGHT
 it, but 5 % of packet loss hardly ever does.
 """
 _PAUSE_S: Final = 60.0
-"""How long no ICMP echoes are sent to a member that seems to filter them. They would fill a firewall's log, or use up its
-rate limit.
+"""How long no ICMP echoes are sent to a member that seems to filter them.
+
+They would fill a firewall's log, or use up its rate limit.
 """
 _GAP_WEIGHT: Final = 30
 """Each run of unanswered signed heartbeats adds this to the gap score, which detects general packet loss. Any other

@@ -33,8 +33,9 @@ The value exceeds the highest number of missed heartbeats that can be required t
 """
 
 _EXTRA_MAX: Final = 32
-"""The maximum number of members monitored in addition to the regular three. With fewer, a rack failure is detected later.
-Each costs one probe per heartbeat interval.
+"""The maximum number of members monitored in addition to the regular three.
+
+With fewer, a rack failure is detected later. Each costs one probe per heartbeat interval.
 """
 
 
@@ -120,7 +121,7 @@ class Monitor:
         }
 
     def circle_changed(self) -> None:
-        """Note a membership change, so that the members to monitor are selected again in the next heartbeat interval."""
+        """Note a membership change, so that the next heartbeat interval selects the members to monitor again."""
         self._chosen = False
 
     def remove(self, name: str) -> bool:
@@ -264,7 +265,7 @@ class Monitor:
         self._skip_if_idle()
 
     def pinged(self, name: str, now: float) -> None:
-        """Handle a signed ping from a member that monitors this node, and align our heartbeat timing with the sender's."""
+        """Handle a signed ping from a member that monitors this node, and align our heartbeats with the sender's."""
         self._heard(name, now)
         # Align heartbeat timing with the sender only if its name hash is higher. Members that aligned with each other
         # in a cycle might never converge.

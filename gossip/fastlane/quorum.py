@@ -81,7 +81,7 @@ class Quorum:
             self._context.counters.vetoes += watch.hold_back()
 
     def delays(self, watch: Watch, now: float) -> tuple[str, ...]:
-        """Return the reasons why a member is not accused, although it has missed the configured number of heartbeats."""
+        """Return why a member is not accused, although it has missed the configured number of heartbeats."""
         if watch.misses < self._config.misses or watch.accused:
             return ()
         return delay_reasons(self._evidence(watch, now), self._config, held_back=watch.held_back)

@@ -9,8 +9,9 @@ import random
 from typing import Final
 
 _PULL: Final = 0.2
-"""How fast this node aligns its heartbeat timer with a monitoring peer's. A ping from that peer shifts the timer by this
-fraction of the time between the ping and this node's closest heartbeat.
+"""How fast this node aligns its heartbeat timer with a monitoring peer's.
+
+A ping from that peer shifts the timer by this fraction of the time between the ping and this node's closest heartbeat.
 """
 
 _JITTER: Final = 0.005

@@ -26,7 +26,7 @@ class Schedule:
             self._timers.set(_TICK, self.rhythm.begin(now))
 
     def begin_tick(self, now: float, *, monitors: int) -> bool:
-        """Record that the heartbeat timer has fired. Return whether a signed ping is due in addition to the ICMP echoes.
+        """Record that the heartbeat timer has fired. Return whether a signed ping is due besides the ICMP echoes.
 
         `monitors`: how many peers monitor each member.
         """

@@ -78,7 +78,7 @@ class HeartbeatSlots:
         self._moved_at = 0.0
 
     def tick(self, now: float, skipped: int, *, monitors: int) -> bool:
-        """Record that the heartbeat timer has fired. Return whether a signed ping is due in addition to the ICMP echoes.
+        """Record that the heartbeat timer has fired. Return whether a signed ping is due besides the ICMP echoes.
 
         `skipped`: how many heartbeats were skipped just before. `monitors`: how many peers monitor each member.
         """
@@ -93,7 +93,8 @@ class HeartbeatSlots:
             in_step = settled and abs(behind - round(behind)) <= _IN_STEP
             shared = self._allowed and monitors > 1
             self._covered = _COVERED.get(round(behind), 0) if shared and in_step else 0
-        # The second condition keeps signed pings about SIGNED_S apart at most, even if aligning with other monitors skipped one.
+        # The second condition keeps signed pings about SIGNED_S apart at most,
+        # even if aligning with other monitors skipped one.
         if self._place == 0 or self._unsigned >= self._intervals:
             self._unsigned = 0
         return self._unsigned == 0

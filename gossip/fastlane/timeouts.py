@@ -79,7 +79,7 @@ class Lateness:
         self._punctual = 0
 
     def tick(self, lag_s: float, skipped: int = 0) -> bool:
-        """Record that the heartbeat timer fired `lag_s` late. Return True if that is too late to blame peers for silence.
+        """Record that the heartbeat timer fired `lag_s` late. Return whether that is too late to blame silent peers.
 
         The `skipped` heartbeats that this node left out just before are assumed to have had the same delay.
         """
@@ -95,7 +95,7 @@ class Lateness:
 
     @property
     def factor(self) -> int:
-        """The multiplier for the missed heartbeats needed to accuse a member: 1, or up to 4 if this node's timers lag."""
+        """The multiplier for the missed heartbeats that accuse a member: 1, or up to 4 if this node's timers lag."""
         return 1 + self._score
 
 

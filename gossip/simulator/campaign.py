@@ -11,7 +11,7 @@ _YEAR_S = 365.25 * 86_400.0
 
 
 class Spread(msgspec.Struct, frozen=True):
-    """A distribution of durations in seconds: count, mean and nearest-rank percentiles, which are None without samples."""
+    """A distribution of durations in seconds: count, mean and nearest-rank percentiles (None without samples)."""
 
     n: int
     mean: float | None

@@ -12,12 +12,14 @@ _TICKS = 6
 """A node's fixed timers: probe interval, gossip, state exchange, decompression, metadata, and the running probe."""
 
 _LANE_TICKS = 5
-"""The number of the heartbeat failure detector's timers. They send heartbeats, ICMP retries, messages to single members,
-forwarded failure declarations, and pings to dead members.
+"""The number of the heartbeat failure detector's timers.
+
+They send heartbeats, ICMP retries, messages to single members, forwarded failure declarations, and pings to dead
+members.
 """
 
 _WATCHES_MAX = 35
-"""The maximum number of members that one node monitors: normally three, plus up to 32 whose own monitors may have died."""
+"""The most members that one node monitors: normally three, plus up to 32 whose own monitors may have died."""
 
 _HEALED_MAX = 256
 """The maximum number of dead members that a node keeps pinging."""

@@ -24,7 +24,10 @@ class Setting:
     members: int
     plan: Plan
     plain: int = 0
-    """How many members, from the end of `names`, emulate hashicorp/memberlist without vipring's metadata and heartbeats."""
+    """How many members, from the end of `names`, emulate hashicorp/memberlist.
+
+    They lack vipring's metadata and heartbeats.
+    """
     wire: bool = True
     """Whether a member that misses heartbeats can be probed by ARP or NDP."""
     config: SwimConfig = field(default_factory=SwimConfig.lan)

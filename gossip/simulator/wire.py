@@ -50,7 +50,7 @@ class Wire:
         )
 
     def _answered(self, host: Host, target: Host) -> float | None:
-        """Return the seconds until `target` first answers the ARP or NDP requests of `host`, or None if it answers none."""
+        """Return the seconds until `target` first answers an ARP or NDP request of `host`, or None if it never does."""
         simulation = self._simulation
         if target.node is None or target.link.side != host.link.side:
             return None

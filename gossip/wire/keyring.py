@@ -18,8 +18,8 @@ TAG_SIZE: Final = 16
 def derive_key(secret: bytes, size: Literal[16, 32] = 32) -> bytes:
     """The ring key of a `memberlist` secret, by MetalLB's rule (metallb internal/speakerlist).
 
-    The SHA-256 digest of the empty string is appended to the secret and the first `size` bytes are taken, so a long secret is its own
-    key. The secret is used verbatim: no base64 decoding, no trimming.
+    The SHA-256 digest of the empty string is appended to the secret and the first `size` bytes are taken, so a long
+    secret is its own key. The secret is used verbatim: no base64 decoding, no trimming.
 
     Args:
         secret: the content of key `secretkey`.
@@ -60,8 +60,8 @@ class Keyring:
 
     Args:
         keys: 16, 24 or 32 bytes each.
-        incoming: further keys, each of which may be a peer's only one: another key of the same secret, or that of a later
-            secret. They decrypt, and also encrypt the replies to a peer that used them.
+        incoming: further keys, each of which may be a peer's only one: another key of the same secret, or that of a
+            later secret. They decrypt, and also encrypt the replies to a peer that used them.
 
     Raises:
         ConfigError: no key, or one of another length.
@@ -76,7 +76,7 @@ class Keyring:
         self.incoming: Final = frozenset(incoming) - frozenset(keys)
         sizes = {len(key): key for key in (*reversed(incoming), keys[0])}
         self.sizes: Final = (keys[0], *(key for key in sizes.values() if key is not keys[0]))
-        """The keys to try for a peer whose key is unknown: the primary key, and one from `incoming` per other key length."""
+        """The keys to try for a peer whose key is unknown: the primary one, and one of `incoming` per other length."""
         self.foreign: Final = tuple(key for key in incoming if isinstance(key, ForeignKey))
         self._ciphers: Final = {key: AESGCM(key) for key in (*keys, *incoming)}
         self.keys: Final = tuple(self._ciphers)

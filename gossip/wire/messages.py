@@ -119,8 +119,9 @@ class Dead(Struct, frozen=True):
     node: str
     accuser: str
     fast: bool = False
-    """Set on a declaration by the heartbeat failure detector, which is meant for vipring members. memberlist has no such
-    field.
+    """Set on a declaration by the heartbeat failure detector, which is meant for vipring members.
+
+    memberlist has no such field.
     """
 
 
@@ -405,7 +406,10 @@ _SEQ_KEY: Final = _pack("SeqNo")
 
 @lru_cache(maxsize=8192)
 def _of_sender(addr: bytes, port: int, name: str) -> tuple[bytes, bytes]:
-    """Return the constant parts of one sender's encoded pings: before the target's name, and after the sequence number."""
+    """Return the constant parts of one sender's encoded pings.
+
+    One comes before the target's name, and the other after the sequence number.
+    """
     whole = _whole(Ping(0, "", addr, port, name))
     head = len(b"\x00\x85") + len(_pack("Node"))
     return whole[:head], whole[head + len(_pack("")) + len(_SEQ_KEY) + len(_pack(0)) :]

@@ -70,8 +70,11 @@ def shown(each: Service) -> list[str]:
 
 
 class World:
-    """`objects` is what the server has, `events` what the watch has yet to deliver, `dirty` writes to be done, `sent` those on
-    their way."""
+    """A model of the API server, and of what is under way between it and the reconciler.
+
+    `objects` is what the server has, and `events` what the watch has yet to deliver. `dirty` are the writes to be done,
+    and `sent` those on their way.
+    """
 
     def __init__(self, rng: random.Random) -> None:
         self.rng = rng

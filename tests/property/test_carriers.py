@@ -19,7 +19,7 @@ from tests.seed import chosen_seed
 
 
 def ways(node, table, client):
-    """The interfaces of the route to a client, if a rule selects this table. 0 is an interface that announces nothing."""
+    """The interfaces of the route to a client, if a rule selects this table. Interface 0 announces nothing."""
     routes = [
         each
         for each in node.routes

@@ -1,4 +1,7 @@
-"""Whatever an echo request holds, its reply is what scapy builds; no other bytes raise, or get a reply to anybody but their sender."""
+"""Whatever an echo request holds, its reply is what scapy builds.
+
+No other bytes raise, or get a reply to anybody but their sender.
+"""
 
 import struct
 

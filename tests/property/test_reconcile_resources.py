@@ -1,4 +1,7 @@
-"""Random histories under metallb.io resources: pools, labels and sharing change, the watch is late, the controller restarts."""
+"""Random histories under metallb.io resources.
+
+Pools, labels and sharing change, the watch is late, and the controller restarts.
+"""
 
 from __future__ import annotations
 

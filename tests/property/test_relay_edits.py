@@ -1,7 +1,7 @@
-"""After any edit that moves an address between running nodes, the relay still finds the nodes that have its connections.
+"""After any edit that moves an address between running nodes, the relay still finds the nodes with its connections.
 
-That cannot hold for an edit that takes the address from the Service: another address, type or class, or no advertisement.
-Nor can it hold for more former owners than a search has hops. So no cluster here has more than 13 nodes.
+That cannot hold for an edit that takes the address from the Service: another address, type or class, or no
+advertisement. Nor can it hold for more former owners than a search has hops. So no cluster here has more than 13 nodes.
 """
 
 import random

@@ -1,4 +1,7 @@
-"""The TTL plan, on a model of the relay's rules. tests/lab/support/relay/relay_cases.py checks the same hop counts on the kernel."""
+"""The TTL plan, on a model of the relay's rules.
+
+tests/lab/support/relay/relay_cases.py checks the same hop counts on the kernel.
+"""
 
 import random
 from collections.abc import Container, Iterator, Mapping

@@ -46,5 +46,6 @@ def test_no_frames_raise_or_multiply(
         core.receive_command(Renew(0, bench.now), now=bench.now)
         bench.step(STEP_S)
         broadcasts += sum(data[:6] == arp.BROADCAST for _, data in core.take_control_frames())
-    # In ten seconds: hellos to a member that is sought, questions for two addresses, and what two owners tell each other.
+    # In ten seconds: hellos to a member that is sought, questions for two addresses,
+    # and what two owners tell each other.
     assert broadcasts + len(bench.sent) < STEPS * 4

@@ -1,4 +1,7 @@
-"""The reconciler with services that share addresses, against the same model of a late API server: who shares may, and nobody waits in vain."""
+"""The reconciler with Services that share addresses, against the model of a late API server.
+
+Only Services that may share an address do so, and none waits in vain.
+"""
 
 from __future__ import annotations
 

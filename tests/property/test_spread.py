@@ -1,4 +1,7 @@
-"""The buckets of spreading, and a model of the rules that follow them. tests/lab/support/relay/spread_cases.py uses the kernel."""
+"""The buckets of spreading, and a model of the rules that follow them.
+
+tests/lab/support/relay/spread_cases.py uses the kernel.
+"""
 
 from collections import Counter
 from dataclasses import replace

@@ -1,8 +1,8 @@
 """Whatever one namespace stores, the controller and a speaker decide the same for another namespace's addresses.
 
-Only which addresses are free may differ, so the other namespace has its addresses before the tenant begins. In a pool that is
-closed to the tenant, not even that may differ. The tenant knows all names, addresses and Pods, but no sharing key.
-The relay, spreading and the reporter have tests of the same kind.
+Only which addresses are free may differ, so the other namespace has its addresses before the tenant begins. In a pool
+that is closed to the tenant, not even that may differ. The tenant knows all names, addresses and Pods, but no sharing
+key. The relay, spreading and the reporter have tests of the same kind.
 """
 
 import random

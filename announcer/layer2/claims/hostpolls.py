@@ -16,7 +16,8 @@ POLL_S: Final = 1.0
 SILENCE_S: Final = 10.0
 """How long after the first unanswered poll an address counts as given up.
 
-It must exceed the 7 s that a failover of MetalLB can take. A higher value prolongs the outage when an address moves here.
+It must exceed the 7 s that a failover of MetalLB can take. A higher value prolongs the outage when an address
+moves here.
 """
 LEAST_MISSES: Final = 3
 """The fewest unanswered polls after which an address counts as given up. It matters if polls are far apart."""

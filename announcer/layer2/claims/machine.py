@@ -317,7 +317,7 @@ class ClaimMachine:
         self.steps.schedule(address, claim, now + APART_S)
 
     def _close_window(self, address: bytes, claim: Claim, now: float) -> None:
-        """Handle a series of probes that got no reply: announce if the address is evidently free, or else probe again."""
+        """Handle a series of probes without a reply: announce if the address is evidently free, or else probe again."""
         claim.fresh = False
         home = self._neighbours.selection.home(address)
         reason = reason_to_announce(self._neighbours.members, self._neighbours.link_probes, home, claim, now)

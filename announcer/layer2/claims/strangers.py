@@ -12,7 +12,7 @@ from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.wire.signed import Notice
 
 BACK_OFF_S: Final = (1.0, 2.0)
-"""The first and every later pause between probes for an address in conflict, if the other host may be a vipring speaker.
+"""The first and every later pause between probes for an address in conflict with what may be a vipring speaker.
 
 Higher values leave the address unanswered for longer once that speaker is gone. Lower ones cost broadcasts.
 """

@@ -43,7 +43,7 @@ def _arp_of(interface: int) -> bytes:
 
 
 def _ndp_of(interface: int) -> bytes:
-    """Classic BPF: solicitations, advertisements and MLD queries of this interface that are for this host or a group."""
+    """Classic BPF: this interface's solicitations, advertisements and MLD queries for this host or a group."""
     from announcer.layer2.wire.mld import QUERY
 
     return assembled(

@@ -143,7 +143,7 @@ class ArpLimit:
             self._add(port.with_reserved, COUNTED_S)
 
     def owe_announcements(self, frames: int) -> None:
-        """Exempt the next `frames` announcements from the limit, even if other frames have taken their reserved room."""
+        """Exempt the next `frames` announcements from the limit, even if other frames took their reserved room."""
         self._owed += frames
 
     def count_gratuitous(self, interface: int) -> None:

@@ -62,7 +62,7 @@ def parse_gateways_ipv6(text: str) -> dict[str, bytes]:
 
 
 def parse_neighbours(text: str, wanted: Mapping[str, bytes]) -> dict[str, bytes]:
-    """Return the MAC that the kernel has for the wanted neighbour (4 bytes, network order) of each interface, by its name.
+    """Return the kernel's MAC for the wanted neighbour (4 bytes, network order) of each interface, by its name.
 
     Other lines are not parsed. There may be thousands, and some may be for hardware without Ethernet addresses.
     """

@@ -123,7 +123,7 @@ class Hellos:
         return self._starting and now - self._introduced < STARTING_S
 
     def answering(self) -> None:
-        """Record that this speaker answers for an address, so that it stops telling members that it has just started."""
+        """Record that this speaker answers for an address. It then stops telling members that it has just started."""
         self._starting = False
 
     def start(self, now: float) -> None:
@@ -139,7 +139,10 @@ class Hellos:
         self._sender.hello(interface, None, welcome=True, starting=self.is_starting(now))
 
     def reunited(self, interface: int, now: float) -> None:
-        """Broadcast this node's MAC after a member declared dead has replied, so that others notice the healed partition."""
+        """Broadcast this node's MAC after a member declared dead has replied.
+
+        Other members thus notice that the partition has healed.
+        """
         if now - self._last_heal_hello >= REUNITED_S:
             self._last_heal_hello = now
             self._send_hello(interface, welcome=False)

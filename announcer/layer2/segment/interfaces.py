@@ -37,8 +37,8 @@ DEFAULT_EXCLUDE = (
 )
 """The names in MetalLB's ConfigMap metallb-excludel2, and then the tunnels and Pod bridges of more network plugins.
 
-These are Calico, Cilium, Antrea, kube-router, OVN-Kubernetes, Kube-OVN and Weave Net. A user's own VXLAN, or a bridge such as
-br-ex, may lead to clients, so no pattern matches those.
+These are Calico, Cilium, Antrea, kube-router, OVN-Kubernetes, Kube-OVN and Weave Net. A user's own VXLAN, or a bridge
+such as br-ex, may lead to clients, so no pattern matches those.
 """
 
 # The flags of a network interface, from linux/if.h.

@@ -168,7 +168,7 @@ class LinkProbes:
         return self._expects_gateway(interface) or self._members.expects_members(interface)
 
     def is_silent(self, interface: int) -> bool:
-        """Whether the interface should have neighbours, but none was heard in the last SILENT_ROUNDS rounds of probes."""
+        """Whether the interface should have neighbours, but the last SILENT_ROUNDS rounds of probes found none."""
         return self._unanswered_rounds(interface) >= SILENT_ROUNDS and self.expects_reply(interface)
 
     def _unanswered_rounds(self, interface: int) -> int:

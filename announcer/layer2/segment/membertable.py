@@ -81,7 +81,8 @@ class MemberTable:
         """
         self._successors: Mapping[str, str] = {}
         self._expected: dict[int, tuple[float, set[bytes]]] = {}
-        """For each interface that came back up: a deadline, and the members known there before that have not reappeared.
+        """For each interface that came back up: a deadline, and its former members that have not reappeared.
+
         `expire_expected` may forget those members after the deadline.
         """
         self._indexes: dict[int, MemberIndex] = {}

@@ -31,7 +31,7 @@ class StrippedHellos:
 
     def __init__(self) -> None:
         self._frames: OrderedDict[tuple[int, bytes, int], bool] = OrderedDict()
-        """Whether each recent gratuitous ARP seemed to be a speaker's, by interface, MAC and time slot, oldest first."""
+        """Whether each recent gratuitous ARP seemed a speaker's, by interface, MAC and time slot, oldest first."""
 
     def hear(self, interface: int, frame: Said, now: float) -> bool:
         """Record an unknown host's unsigned frame. True if it is probably a speaker's periodic gratuitous ARP."""

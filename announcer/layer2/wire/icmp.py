@@ -9,8 +9,11 @@ from typing import Final, NamedTuple
 
 _HEADER: Final = 14
 _IPV4: Final = struct.Struct("!6s6sHBBHHHBBH4s4s")
-"""Ethernet and IPv4: MACs, EtherType, version and length of the header, service, length, identification, fragment, TTL, protocol,
-checksum, addresses."""
+"""The Ethernet and IPv4 headers.
+
+The fields are: MACs, EtherType, version and length of the header, service, length, identification, fragment, TTL,
+protocol, checksum, addresses.
+"""
 _IPV6: Final = struct.Struct("!6s6sHIHBB16s16s")
 """Ethernet and IPv6: MACs, EtherType, version with class and label, length, next header, hop limit, addresses."""
 _ECHO: Final = struct.Struct("!BBH")

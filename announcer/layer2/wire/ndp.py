@@ -1,7 +1,8 @@
 """NDP over Ethernet (RFC 4861): parses and builds messages, and answers solicitations. Pure.
 
 A neighbour solicitation requests the MAC of its target, and a neighbour advertisement supplies it. A member's
-messages have the option 253 (RFC 4727, for experiments) before the MAC, with the 18 bytes that an ARP frame has as padding:
+messages have the option 253 (RFC 4727, for experiments) before the MAC, with the 18 bytes that an ARP frame has as
+padding:
 
      0  Ethernet: to, from, 86dd
     14  IPv6: payload length, 58 (ICMPv6), hop limit 255, from, to

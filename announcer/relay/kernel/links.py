@@ -1,4 +1,4 @@
-"""Looks up an interface's name and MAC address on a socket that is already open, so that no free descriptor is needed."""
+"""Looks up an interface's name and MAC on a socket that is already open, so that no free descriptor is needed."""
 
 import errno
 import fcntl

@@ -1,6 +1,7 @@
 """Reads and writes the relay's tables in the kernel: linux/netfilter/nf_tables.h. Failures raise OSError.
 
-libnftables compiles the rules. Everything else goes by netlink, because the library first reads all of kube-proxy's chains.
+libnftables compiles the rules. Everything else goes by netlink, because the library first reads all of
+kube-proxy's chains.
 """
 
 import ctypes

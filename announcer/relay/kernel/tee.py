@@ -180,7 +180,8 @@ def _declarations(version: int) -> str:
         type route hook output priority -460;
         # A proof leaves without a copy, and must be untracked like one.
         {icmp} type echo-request {tag} 0x{probes.Kind.PROOF.value.hex()} notrack
-        # An answer was copied to the loopback interface. The change of its DSCP has it routed again, by its destination.
+        # An answer was copied to the loopback interface.
+        # The change of its DSCP has it routed again, by its destination.
         oifname "lo" {icmp} type echo-reply {tag} 0x{probes.PROVEN.hex()} {words.ip} dscp set cs0
     }}"""
 

@@ -79,7 +79,7 @@ class Resetter:
         self._listings: dict[int, conntrack.ConnectionSnapshot | None] = {}
         """The conntrack snapshot for each node failure ID. A value is None until its scan has finished."""
         self._orders: dict[_Origin, frozenset[int]] = {}
-        """The ResetConnections commands that wait for their conntrack snapshot, each with the client ports to exclude."""
+        """The ResetConnections commands that await their conntrack snapshot, each with the client ports to exclude."""
         self._scanning: dict[_Origin, frozenset[int]] = {}
         """The commands that the current scan serves. One that is stopped and then repeated needs another scan."""
         self._unanswered: set[tuple[bytes, int]] = set()

@@ -82,7 +82,8 @@ def sets() -> str:
     {words}
     # Those and a code : a neighbour's number, in that hop's {HOP_BITS} bits.
     map {CODES} {{ type classid : classid; }}
-    # A map's number and a bucket : all three hops. Releases up to 0.3.0 read it, so it has elements between two speakers.
+    # A map's number and a bucket : all three hops.
+    # Releases up to 0.3.0 read it, so it has elements between two speakers.
     map {UNPACKED} {{ type classid : classid; }}"""
 
 

@@ -1,7 +1,7 @@
 """The rules by which a neighbour records this node's TCP clients, to reset them if this node dies. Pure.
 
-When a connection begins and when it ends, this node sends a *note* to the address's next hop. That is a copy of the SYN-ACK,
-FIN or reset, with its addresses and sequence numbers, so a stateful firewall takes it for a retransmission.
+When a connection begins and when it ends, this node sends a *note* to the address's next hop. That is a copy of the
+SYN-ACK, FIN or reset, with its addresses and sequence numbers, so a stateful firewall takes it for a retransmission.
 Its urgent pointer has this node's number. Its TTL is 1, so a neighbour without these rules does not forward it.
 docs/decisions/078-resets.md#client-lists has the reasons.
 """
@@ -89,12 +89,15 @@ def entries(words: Words, tag: int) -> Entries:
     """
     ip = words.ip
     return Entries(
-        errors="# A neighbour without these rules complains of a note's TTL. The Pod would abort the handshake for that.\n"
+        errors="# A neighbour without these rules complains of a note's TTL. "
+        "The Pod would abort the handshake for that.\n"
         f"{words.icmp} type time-exceeded {words.quoted_note} drop",
         prerouting=f"tcp flags & (rst | urg) == rst tcp urgptr < {_UNNUMBERED} ct status confirmed "
         f"iifname . {ip} daddr @iif_addresses meta pkttype @live jump copy_reset",
-        output=f"{words.protocol} tcp tcp urgptr {_UNNUMBERED} ct state untracked {words.ttl} set 1 tcp urgptr set {tag - TAGS.start:#x} accept",
-        postrouting=f"{words.protocol} tcp tcp flags & (syn | fin | rst) != 0 tcp urgptr 0 {ip} saddr @service_addresses goto copy_reply",
+        output=f"{words.protocol} tcp tcp urgptr {_UNNUMBERED} ct state untracked "
+        f"{words.ttl} set 1 tcp urgptr set {tag - TAGS.start:#x} accept",
+        postrouting=f"{words.protocol} tcp tcp flags & (syn | fin | rst) != 0 tcp urgptr 0 "
+        f"{ip} saddr @service_addresses goto copy_reply",
     )
 
 
@@ -108,12 +111,13 @@ def text(words: Words, lists: Collection[int], size: int) -> str:
         type filter hook prerouting priority -455;
         {ttl} 1 tcp urgptr != 0 {FROM_SEGMENT} goto take_note
     }}"""
+    copy_to_next_hop = f"dup to oifname . {ip} saddr map @iif_next_hops"
     return f"""
     # A SYN-ACK, FIN or reset on its way to a client.
     chain copy_reply {{
         # A Pod's answer to a stray packet ends no listed connection, and a flood must not cost more.
         tcp flags & syn == 0 ct status & assured == 0 return
-        ct direction reply meta pkttype @live tcp urgptr set {_UNNUMBERED} dup to oifname . {ip} saddr map @iif_next_hops
+        ct direction reply meta pkttype @live tcp urgptr set {_UNNUMBERED} {copy_to_next_hop}
         tcp urgptr set 0
     }}
     # A client's reset, which the server does not answer.
@@ -159,6 +163,7 @@ def _list(words: Words, list_name: str, size: int) -> str:
     destination = f"{words.ip} daddr . tcp dport"
     key = f"meta mark . {destination} . {source}"
     of_client = f"meta mark . {source} . {destination}"
+    note_repeat = f"update @{_REPEATED} {{ {key} }}"
     return f"""
     # The open connections that other nodes carry for one namespace, and the notes for which there was no room.
     {_set(words, list_name, size, "1d")}
@@ -169,8 +174,8 @@ def _list(words: Words, list_name: str, size: int) -> str:
         tcp urgptr {_UNNUMBERED} update @{list_name} {{ {of_client} timeout {TIMEOUT_S}s }} drop
         tcp urgptr {_UNNUMBERED} counter name {list_name} drop
         # After a third SYN-ACK, the client has most likely abandoned the handshake. No FIN would remove it.
-        {resetrules.NOT_FROM_PROCESS} {key} @{_REPEATED} update @{_REPEATED} {{ {key} }} delete @{list_name} {{ {key} }} drop
-        {resetrules.NOT_FROM_PROCESS} {key} @{list_name} update @{_REPEATED} {{ {key} }}
+        {resetrules.NOT_FROM_PROCESS} {key} @{_REPEATED} {note_repeat} delete @{list_name} {{ {key} }} drop
+        {resetrules.NOT_FROM_PROCESS} {key} @{list_name} {note_repeat}
         update @{list_name} {{ {key} timeout {TIMEOUT_S}s }} drop
         counter name {list_name} drop
     }}"""

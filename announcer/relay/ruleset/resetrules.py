@@ -3,9 +3,10 @@
 A reset needs the client's exact sequence number, which conntrack does not reveal. So the client gets a keepalive probe,
 which it must acknowledge (RFC 9293, 3.10.7.4). A rule rejects that ACK, and the kernel takes the number from it.
 
-A stateful firewall may drop that probe, because it is outside the window. So a client that does not answer also gets a SYN-ACK,
-which it answers with a challenge ACK (RFC 5961, 4.2). Conntrack passes that as part of the connection, whatever its numbers are.
-It neither changes the entry's state nor creates an entry (linux/net/netfilter/nf_conntrack_proto_tcp.c, TCP_CONNTRACK_IGNORE).
+A stateful firewall may drop that probe, because it is outside the window. So a client that does not answer also gets a
+SYN-ACK, which it answers with a challenge ACK (RFC 5961, 4.2). Conntrack passes that as part of the connection,
+whatever its numbers are. It neither changes the entry's state nor creates an entry
+(linux/net/netfilter/nf_conntrack_proto_tcp.c, TCP_CONNTRACK_IGNORE).
 """
 
 import struct
@@ -44,15 +45,17 @@ def text(words: Words, other_resets: str) -> str:
     """The nft sets and chains that reset connections. The rules `other_resets` are inserted into the chain CHAIN."""
     end = f"{words.address} . inet_service"
     connection = f"{words.ip} saddr . tcp sport . {words.ip} daddr . tcp dport"
+    unlist = f"{connection} @{SET} delete @{SET} {{ {connection} }}"
     return f"""
     # The connections to reset: the client, and the endpoint that kube-proxy has picked.
     set {SET} {{ type {end} . {end}; flags dynamic, timeout; timeout {TIMEOUT_S}s; }}
     {synrules.sets(words)}
-    # The client's next packet removes its element of {SET}. A SYN belongs to a new connection, so that rule lets it pass.
+    # The client's next packet removes its element of {SET}.
+    # A SYN belongs to a new connection, so that rule lets it pass.
     chain {CHAIN} {{
         # A NAT router may reject a probe itself. The client has not heard of that, so it needs the next probe.
         tcp flags & rst != 0 tcp sequence & 0x7fffffff == {_ACKNOWLEDGED:#x} return
-        {connection} @{SET} delete @{SET} {{ {connection} }} tcp flags & (syn | rst) == 0 goto reset_client{other_resets}{synrules.rules(words)}
+        {unlist} tcp flags & (syn | rst) == 0 goto reset_client{other_resets}{synrules.rules(words)}
     }}
     # With br_netfilter, a reset leaves by the bridge and skips NAT. So it must answer the packet as the client sent it.
     chain reset_client {{

@@ -132,7 +132,8 @@ def _sets(words: Words, *, spreading: bool) -> str:
     # The addresses of all Services, and those whose connections may be on a node that has just become silent.
     set service_addresses {{ type {address}; }}
     set in_grace {{ type {address}; }}
-    # A Service's address and its endpoint on a silent node. The address keeps one Service's endpoints from affecting another.
+    # A Service's address and its endpoint on a silent node.
+    # The address keeps one Service's endpoints from affecting another.
     set avoided_pairs {{ type {address} . {address}; }}
     # Those of them whose node's grace period is over.
     set rejected_pairs {{ type {address} . {address}; }}
@@ -140,7 +141,8 @@ def _sets(words: Words, *, spreading: bool) -> str:
     set dropped {{ type {address} . {address}; }}
     # A Service's address and a UDP port on which each datagram stands alone.
     set single_datagrams {{ type {address} . inet_service; }}
-    # Endpoints without a Service's address, from a speaker up to 0.3.0. They hold until its successor has a complete state.
+    # Endpoints without a Service's address, from a speaker up to 0.3.0.
+    # They hold until its successor has a complete state.
     set avoided {{ type {address}; }}
     set rejected_endpoints {{ type {address}; }}
     # A Service's address : the chain of its namespace's client list.
@@ -252,17 +254,22 @@ def _pass_own_packets(words: Words, send: str) -> str:
     floor = CONNECTION_RELAYING_SMALL.floor
     without_dnat = "ct direction original ct status & (seen-reply | dnat) == seen-reply"
     relays = f"iifname . {ip} daddr @iif_addresses meta pkttype @live {FROM_SEGMENT}"
+    sent_back = f"{ip} saddr @own_addresses meta l4proto tcp {ttl} > {floor}"
     return f"""# This node knows the connection only as its client, so the search goes on.
         {ttl} {floor}-{SPREADING.floor} {unknown.IN_SEARCH} {without_dnat} {relays} goto second_chance
         # A router or the owner has sent the packet back. The next node begins the search, so that it does not end here.
-        {without_dnat} {ip} saddr @own_addresses meta l4proto tcp {ttl} > {floor} {relays} counter name relayed {send}"""
+        {without_dnat} {sent_back} {relays} counter name relayed {send}"""
 
 
 def _reset_unknown(words: Words) -> str:
     original = f"ct original {words.ip} daddr"
-    reset = f"tcp flags & syn == 0 {original} @service_addresses meta pkttype @live {FROM_SEGMENT} reject with tcp reset"
+    reset = (
+        f"tcp flags & syn == 0 {original} @service_addresses meta pkttype @live {FROM_SEGMENT} "
+        "reject with tcp reset"
+    )
     return f"""
-        # kube-proxy has picked a dead Pod for an unknown connection. A living one would answer with a reset, so this does.
+        # kube-proxy has picked a dead Pod for an unknown connection.
+        # A living one would answer with a reset, so this does.
         ct state new {original} . {words.ip} daddr @rejected_pairs {reset}
         ct state new {words.ip} daddr @rejected_endpoints {reset}"""
 
@@ -293,7 +300,8 @@ def _relay_probe(words: Words, version: int, clients: clientrules.Entries) -> st
     set oif_unfiltered {{ type ifname; size 1024; flags dynamic, timeout; timeout 1s; }}
     # Those on which the latest test has failed. This node could not pass a packet on there, so it answers no proofs.
     set oif_filtered {{ type ifname; size 1024; flags dynamic, timeout; timeout 10m; }}
-    # The firewall test is a TCP packet to a Service's address, before each proof. It is untracked, as every copy of "dup" is.
+    # The firewall test is a TCP packet to a Service's address, before each proof.
+    # It is untracked, as every copy of "dup" is.
     chain before_raw {{
         type filter hook output priority -455;
         {clients.output}

@@ -83,7 +83,8 @@ def end_rounds(words: Words, tag: int) -> str:
     last_of_four = CONNECTION_RELAYING_SMALL.top - (SMALL_GROUP - 1)
     returned = f"{unknown.has_returned(tag)} iifname . {words.ip} daddr @iif_spread"
     in_bucket = f"{returned} {ttl} {BUCKET_SEARCH.floor + 1}-{BUCKET_SEARCH.top - 1}"
-    return f"""# The round of a bucket's group began here if this node is the target, and made no hop to the group's start.
+    return f"""# The round of a bucket's group began here if this node is the target,
+        # and made no hop to the group's start.
         {in_bucket} jump find_target
         {in_bucket} {_TARGET} == 0 meta pkttype != @{FEW_NODES} jump find_first
         {in_bucket} {_TARGET} == 0 {_FIRST} == 0 {ttl} set {BUCKET_SEARCH.floor}
@@ -128,7 +129,8 @@ def sets(words: Words) -> str:
     {flags}
     # The ports of Services that share a spread address, but are not spread.
     set other_ports {{ type {address} . inet_proto . inet_service; }}
-    # The ports of all Services of a spread address, and the addresses that have theirs here. Earlier releases list none.
+    # The ports of all Services of a spread address, and the addresses that have theirs here.
+    # Earlier releases list none.
     set service_ports {{ type {address} . inet_proto . inet_service; }}
     set ports_listed {{ type {address}; }}
     # It has the element "host" while this node and its proven neighbours are at most {SMALL_GROUP}.
@@ -200,7 +202,8 @@ def text(words: Words, tag: int = unknown.TAGS.start) -> str:
         # The set also has addresses whose map is there, for the rules of earlier releases.
         meta priority set 0 {add_map_number}
         meta priority 0 {key} @iif_awaiting_map drop
-        # The search begins, and ends, where a new connection would go: here if that is not spread, or else at the target.
+        # The search begins, and ends, where a new connection would go:
+        # here if that is not spread, or else at the target.
         {begin_here}
         {ttl} > {SPREADING.floor} jump find_target
         {to_target}

@@ -80,7 +80,8 @@ def bgp_of(
             values.append(aliases[text])
         else:
             raise ConfigError(
-                f"{path}: no valid Community has the alias {quoted(text)}: add it, or write numbers such as 64512:100 or large:64512:1:2"
+                f"{path}: no valid Community has the alias {quoted(text)}: "
+                "add it, or write numbers such as 64512:100 or large:64512:1:2"
             )
     chosen = _selected(spec, pools, labelled)
     for name in sorted(chosen):

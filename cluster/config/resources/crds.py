@@ -12,7 +12,8 @@ from msgspec import inspect
 from cluster.config.resources.kinds import GROUP, KINDS, Kind
 
 _HEAD: Final = """\
-# The metallb.io resources, for Kubernetes 1.25 and later. Where MetalLB's CRDs are installed, `vipring migrate` replaces them.
+# The metallb.io resources, for Kubernetes 1.25 and later. Where MetalLB's CRDs are installed, \
+`vipring migrate` replaces them.
 # Deleting a CRD deletes all its objects.
 # Written by `make generate` from cluster/config/resources/.
 """

@@ -62,7 +62,8 @@ def peer_of(resource: Resource, profiles: Mapping[str, BfdProfile], secrets: Map
         raise ConfigError("spec.routerID: must be an IPv4 address")
     if spec.bfd_profile and spec.bfd_profile not in profiles:
         raise ConfigError(
-            f"spec.bfdProfile: there is no valid BFDProfile {quoted(spec.bfd_profile)}: create it, or leave the field out"
+            f"spec.bfdProfile: there is no valid BFDProfile {quoted(spec.bfd_profile)}: "
+            "create it, or leave the field out"
         )
     hold_s, keepalive_s = _timers(spec, resource.spec)
     peer_asn, dynamic_asn = _router_as(spec, written="dynamicASN" in resource.spec)
@@ -165,7 +166,8 @@ def written_password(spec: specs.PeerSpec, secrets: Mapping[str, Secret]) -> str
     password = (stored | (secret.string_data or {})).get("password")
     if password is None or "\ufffd" in password or not _fits(password):
         raise ConfigError(
-            f"{path}: {named} must have the key password, with text of at most {MAX_KEY_BYTES} bytes; all of data must be base64"
+            f"{path}: {named} must have the key password, with text of at most {MAX_KEY_BYTES} bytes; "
+            "all of data must be base64"
         )
     return password
 

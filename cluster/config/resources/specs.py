@@ -48,7 +48,8 @@ _Entry = Annotated[
     Meta(max_length=100),
     rules(
         (
-            f"self.trim().matches(r'^({IPV4}(/0*(3[0-2]|[12]?[0-9])|{_DASH}{IPV4})|{IPV6}(/0*(12[0-8]|(1[01]|[1-9])?[0-9])|{_DASH}{IPV6}))$')",
+            f"self.trim().matches(r'^({IPV4}(/0*(3[0-2]|[12]?[0-9])|{_DASH}{IPV4})"
+            f"|{IPV6}(/0*(12[0-8]|(1[01]|[1-9])?[0-9])|{_DASH}{IPV6}))$')",
             "must be a CIDR such as 192.168.1.0/24, one address such as 192.168.1.240/32, or a range such as "
             "192.168.1.240-192.168.1.250",
         )
@@ -227,7 +228,8 @@ _TIMERS: Final = " && ".join(
 PEER_RULES: Final = rules(
     (f"{given('peerASN', '0')} != has(self.dynamicASN)", ONE_ASN),
     (
-        f"{given('peerAddress')} != {given('interface')} || (has(self.peerAddress) && self.peerAddress.matches('^{_LINK_LOCAL}$') && self.interface.matches('^{ZONE}$'))",
+        f"{given('peerAddress')} != {given('interface')} || (has(self.peerAddress) "
+        f"&& self.peerAddress.matches('^{_LINK_LOCAL}$') && self.interface.matches('^{ZONE}$'))",
         ONE_ADDRESS,
     ),
     (f"!({given('password')} && has(self.passwordSecret) && {given('passwordSecret.name')})", ONE_PASSWORD),

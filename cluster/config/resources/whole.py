@@ -340,7 +340,10 @@ class _Reader:
                     Finding(BGP_ADVERTISEMENT, name, f"spec.peers: no BGPPeer is called {few(unknown)}")
                 )
             if each.as_path_prepend and (looped := [peer.name for peer in internal if each.goes_to(peer)]):
-                text = f"spec.asPathPrepend: iBGP routers drop routes with their own AS: leave {few(looped)} out of spec.peers"
+                text = (
+                    "spec.asPathPrepend: iBGP routers drop routes with their own AS: "
+                    f"leave {few(looped)} out of spec.peers"
+                )
                 self.remarks.append(Finding(BGP_ADVERTISEMENT, name, text))
 
     def _unknown_pools(

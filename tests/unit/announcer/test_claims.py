@@ -68,7 +68,10 @@ def test_alone_it_announces_after_a_second() -> None:
 
 
 def test_who_may_not_own_addresses_need_not_prove_the_link() -> None:
-    """Its own link may be dead, as it says in the ring: of two nodes without a gateway the other is the only one left."""
+    """Its own link may be dead, as it says in the ring.
+
+    Of two nodes without a gateway, the other is the only one left.
+    """
     bench = Bench(witness=False)
     bench.meet()
     bench.neighbours.ring.set_able([OTHER], able=False)

@@ -1,4 +1,4 @@
-"""What is being handed over when the claims have to ask again: after a stall, a lost link, an interface that was gone."""
+"""What is being handed over when the claims have to ask again: after a stall, a lost link or a missing interface."""
 
 from collections.abc import Callable
 

@@ -1,4 +1,7 @@
-"""A speaker that starts while the ring's secret changes: it knows the later key only, others at first the earlier one."""
+"""A speaker that starts while the ring's secret changes.
+
+It knows only the later key, and the others at first only the earlier one.
+"""
 
 from ipaddress import IPv4Interface
 

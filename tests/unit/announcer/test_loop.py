@@ -56,7 +56,7 @@ class Receiver:
 
 
 class Bench:
-    """The loop of the process between a speaker and an interface that are sockets of this test, with a clock of its own."""
+    """The process's loop, with a clock of its own. The speaker and the interface are sockets of this test."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.now = 1000.0

@@ -1,4 +1,4 @@
-"""What is told of an address and MAC, as the Events about foreign answers are: once in ten minutes, however many there are."""
+"""An address and MAC are reported once in ten minutes, however many there are, as in Events about foreign answers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Members on a network that clears the padding of ARP frames, and the signatures in it: they know each other by their MACs."""
+"""Members know each other by their MACs if the network clears the padding of ARP frames, which has the signatures."""
 
 from ipaddress import IPv4Interface
 

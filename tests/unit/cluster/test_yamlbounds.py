@@ -98,7 +98,8 @@ def test_aliased_advertisements_do_not_multiply_the_cost_of_a_pool():
     def cost(count):
         before = time.process_time()
         parse_config(
-            f"address-pools: [{{name: a, protocol: bgp, addresses: [{addresses}], bgp-advertisements: [&a {{}}{',*a' * count}]}}]"
+            f"address-pools: [{{name: a, protocol: bgp, addresses: [{addresses}], "
+            f"bgp-advertisements: [&a {{}}{',*a' * count}]}}]"
         )
         return time.process_time() - before
 

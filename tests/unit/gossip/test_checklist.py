@@ -1,5 +1,7 @@
-"""What a member owes to a ring of real memberlist members, one point after the other. Rings with the real programs are in
-tests/interop; that a flood does not stop the timers is in test_shell.py."""
+"""What a member owes to a ring of real memberlist members, one point after the other.
+
+Rings with the real programs are in tests/interop. test_shell.py checks that a flood does not stop the timers.
+"""
 
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,4 +1,7 @@
-"""What a member says of the time in which it was cut off, and what a node makes of its own (docs/decisions/015-hearsay-after-a-cut.md)."""
+"""What a member says of the time in which it was cut off, and what a node makes of its own.
+
+See docs/decisions/015-hearsay-after-a-cut.md.
+"""
 
 from gossip.fastlane.watch import WireAnswer
 from gossip.member import MemberState

@@ -1,4 +1,7 @@
-"""Who gets gossip and exchanges of state, and what displaces what in the queue (memberlist state.go, gossip, pushPull)."""
+"""Who gets gossip and exchanges of state, and what displaces what in the queue.
+
+See gossip and pushPull in memberlist's state.go.
+"""
 
 from dataclasses import replace
 
@@ -92,7 +95,10 @@ def push(bench: Bench, states: list[NodeState]) -> None:
     ],
 )
 def test_only_the_living_set_the_versions_but_all_must_fit(kind: int, vsn: str, accepted: bool) -> None:
-    """All speak 2 of 1 to 5; in the layer above we speak 5 and another 4 of 2 to 5 (memberlist state.go, verifyProtocol)."""
+    """All speak 2 of 1 to 5. In the layer above, we speak 5 and another member 4, of 2 to 5.
+
+    See verifyProtocol in memberlist's state.go.
+    """
     bench = Bench(SERF)
     pushed = [state("b", 10, vsn=bytes.fromhex("010502020504")), state("c", 11, kind, vsn=bytes.fromhex(vsn))]
     push(bench, pushed)

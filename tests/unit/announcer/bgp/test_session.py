@@ -70,7 +70,7 @@ TABLE = {
     "refresh": (_I, _C, _A, _I, _I, _E),
     "notification": (_I, _C, _A, _I, _I, _I),
     "broken": (_I, _C, _A, _I, _I, _I),
-}  # a table  # fmt: skip
+}
 TOLD = {
     # the codes of the NOTIFICATION that goes out, from openSent, openConfirm and established
     "stop": ((6, 2), (6, 2), (6, 2)),
@@ -82,7 +82,7 @@ TOLD = {
     "update": ((5, 1), (5, 2), None),
     "refresh": ((5, 1), (5, 2), None),
     "broken": ((1, 1), (1, 1), (1, 1)),
-}  # a table  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("event", EVENTS)

@@ -1,4 +1,7 @@
-"""Maps become few elements, and a change writes only those that differ. tests/lab/support/relay/bucket_cases.py reads them with the rules."""
+"""Maps become few elements, and a change writes only those that differ.
+
+tests/lab/support/relay/bucket_cases.py reads them with the rules.
+"""
 
 import random
 from array import array

@@ -335,7 +335,8 @@ BAD = {
         "user 'u' is not defined",
     ),
     "server": (
-        "current-context: x\ncontexts: [{name: x, context: {cluster: c}}]\nclusters: [{name: c, cluster: {server: 'ftp://a'}}]",
+        "current-context: x\ncontexts: [{name: x, context: {cluster: c}}]\n"
+        "clusters: [{name: c, cluster: {server: 'ftp://a'}}]",
         "server must be an http or https URL, or HOST:PORT, is 'ftp://a'",
     ),
     "ca": (
@@ -390,7 +391,8 @@ async def test_login_by_program(tmp_path: Path) -> None:
     program.write_text(
         f"""#!/bin/sh
 echo x >> {counter}
-echo '{{"apiVersion":"client.authentication.k8s.io/v1","kind":"ExecCredential","status":{{"token":"t'$(wc -l < {counter})'"}}}}'
+echo '{{"apiVersion":"client.authentication.k8s.io/v1","kind":"ExecCredential",\
+"status":{{"token":"t'$(wc -l < {counter})'"}}}}'
 """
     )
     program.chmod(0o755)

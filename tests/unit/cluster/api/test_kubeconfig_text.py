@@ -17,10 +17,27 @@ users:
 @pytest.mark.parametrize(
     "value",
     [
-        "S3cret: x", "@S3cret", "`S3cret", "!S3cret", "!!S3cret", "!!bool S3cret", "!!int S3cret", "*S3cret", "%S3cret", "|S3cret", ">S3cret",
-        "- S3cret", "? S3cret", "[S3cret", '"S3cret', '"S3cret" x', "'S3cret'x'", '"S3cret\\q"', "S3cret\x07",
+        "S3cret: x",
+        "@S3cret",
+        "`S3cret",
+        "!S3cret",
+        "!!S3cret",
+        "!!bool S3cret",
+        "!!int S3cret",
+        "*S3cret",
+        "%S3cret",
+        "|S3cret",
+        ">S3cret",
+        "- S3cret",
+        "? S3cret",
+        "[S3cret",
+        '"S3cret',
+        '"S3cret" x',
+        "'S3cret'x'",
+        '"S3cret\\q"',
+        "S3cret\x07",
     ],
-)  # a table  # fmt: skip
+)  # a table
 def test_a_mistyped_token_is_not_shown(tmp_path, value):
     file = tmp_path / "config"
     file.write_text(f"{LOGIN}{value}\n")

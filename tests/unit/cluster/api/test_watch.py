@@ -454,7 +454,7 @@ def test_a_connection_that_was_cut_after_some_time_is_no_trouble_where_another_o
 
 
 def test_a_quiet_kind_is_not_listed_anew() -> None:
-    """Where etcd reports no progress there are no bookmarks, and the watch of a kind that nobody writes never says a word."""
+    """Where etcd reports no progress there are no bookmarks, so the watch of a kind that nobody writes is silent."""
     m = Machine()
     m.watching(service("a", 1), service("b", 2))
     for version in (10, 11, 5000):

@@ -19,10 +19,10 @@ FLOW = "peers:\n- {my-asn: 64512, peer-asn: 64513, peer-address: 198.18.0.1, %s}
         (PEER + "  password: @S3cret\n", "line 5"),
         (PEER + "  password: %S3cret\n", "line 5"),
         (PEER + "  password: `S3cret\n", "line 5"),
-        (PEER + "  password: \"S3cret\n", "line 5"),
+        (PEER + '  password: "S3cret\n', "line 5"),
         (PEER + "  password: 'S3cret\n", "line 5"),
-        (PEER + "  password: \"S3cret\\q\"\n", "line 5"),
-        (PEER + "  password: \"S3cret\"more\n", "line 5"),
+        (PEER + '  password: "S3cret\\q"\n', "line 5"),
+        (PEER + '  password: "S3cret"more\n', "line 5"),
         (PEER + "  password: S3cret: more\n", "line 5"),
         (PEER + "  password: {S3cret\n", "begins in line 5"),
         (PEER + "  password: [S3cret]\n", "peers[0].password"),
@@ -44,21 +44,30 @@ FLOW = "peers:\n- {my-asn: 64512, peer-asn: 64513, peer-address: 198.18.0.1, %s}
         (PEER + "  peer-port: 179\n    password:S3cret\n", "peers[0].peer-port"),
         (PEER + "  ebgp-multihop: true\n    password:S3cret\n", "peers[0].ebgp-multihop"),
         (PEER + "  node-selectors: [{match-labels: {a: password:S3cret}}]\n", "peers[0].node-selectors[0]"),
-        (PEER + "  node-selectors: [{match-labels: {a: b, password:S3cret}}]\n", "peers[0].node-selectors[0]"),
-        (PEER + "  node-selectors: [{match-expressions: [{key: a, operator: S3cret}]}]\n", "peers[0].node-selectors[0]"),
+        (
+            PEER + "  node-selectors: [{match-labels: {a: b, password:S3cret}}]\n",
+            "peers[0].node-selectors[0]",
+        ),
+        (
+            PEER + "  node-selectors: [{match-expressions: [{key: a, operator: S3cret}]}]\n",
+            "peers[0].node-selectors[0]",
+        ),
         (PEER + "  password: abc\nS3cret9:\n", "line 6: unknown field"),
         (PEER + "  password: abc\nS3cret9: x\nS3cret9: y\n", "line 7: …"),
         (PEER + "  passwordS3cr: et: x\n", "line 5"),
         (PEER + "  passwordS3t: Word9x\n", "peers[0]: unknown field"),
         (PEER + "bgp-communities:\n  password: S3cret\n", "bgp-communities: must hold communities only"),
-        (PEER + "bgp-communities:\n  pasword: x\n  S3cret: y\n", "bgp-communities: must hold communities only"),
+        (
+            PEER + "bgp-communities:\n  pasword: x\n  S3cret: y\n",
+            "bgp-communities: must hold communities only",
+        ),
         (FLOW % "password:S3cret", "peers[0]: unknown field"),
         ("{peers: [], password:S3cret}", "the document: unknown field"),
         (FLOW % "password: abc,S3cret", "peers[0]: unknown field"),
         (FLOW % "password: abc,S3cret,S3cret", "line 2: peers[0]"),
         (FLOW % "password: S3cret, passwort: S3cret", "peers[0].passwort: unknown field"),
     ],
-)  # a table  # fmt: skip
+)  # a table
 def test_a_mistyped_password_is_not_shown(text, where):
     with pytest.raises(ConfigError) as caught:
         parse_config(text)
@@ -84,10 +93,13 @@ POOL = "address-pools:\n- name: a\n  addresses:\n  - 198.18.1.1 - 198.18.1.9%s\n
     [
         (POOL % ("\n    S3cret", ""), 'invalid CIDR "198.18.1.1 - 198.18.1.9" with more text after it'),
         (POOL % ("", "\n    password:S3cret"), 'unknown protocol "layer2" with more text after it'),
-        (POOL % ("", "\n  auto-assign: no\n    password:S3cret"), 'true or false, without quotes, is "no" with more text'),
+        (
+            POOL % ("", "\n  auto-assign: no\n    password:S3cret"),
+            'true or false, without quotes, is "no" with more text',
+        ),
         (POOL % ("x - S3cret", ""), 'invalid CIDR "198.18.1.1 - 198.18.1.9x" with more text after it'),
     ],
-)  # a table  # fmt: skip
+)  # a table
 def test_lines_that_wrong_indentation_joins_to_a_value_are_not_shown(text, said):
     with pytest.raises(ConfigError) as caught:
         parse_config(text)

@@ -42,8 +42,8 @@ def test_a_name_without_a_pool_is_told_and_the_rest_counts():
     pools, (remark,) = read("true, office, off\nice")
     assert pools == ["office"]
     assert remark == (
-        'annotation vipring.io/ping of ConfigMap config: no pool is called "true", "off\\nice": must be names of pools with '
-        "commas between them, or * for every pool"
+        'annotation vipring.io/ping of ConfigMap config: no pool is called "true", "off\\nice": '
+        "must be names of pools with commas between them, or * for every pool"
     )
 
 

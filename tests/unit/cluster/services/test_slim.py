@@ -117,8 +117,8 @@ def test_deeply_nested_managed_fields_hide_no_object():
     def nested(depth):
         fields = b'{"f:]\\"":' * depth + b"{}" + b"}" * depth
         return (
-            b'{"metadata":{"name":"a","resourceVersion":"2","managedFields":[{"fieldsV1":%s}]},"spec":{"type":"NodePort"}}'
-            % fields
+            b'{"metadata":{"name":"a","resourceVersion":"2","managedFields":[{"fieldsV1":%s}]},'
+            b'"spec":{"type":"NodePort"}}' % fields
         )
 
     # Near Python's limit, a page can be split although one of its objects cannot be decoded.
