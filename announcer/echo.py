@@ -74,7 +74,8 @@ class EchoSocket:
             identifier = self._identifier
             # The kernel fills in the checksum of ICMPv6.
             checksum = -(kind + identifier + int.from_bytes(nonce)) % 0xFFFF if self._version == 4 else 0
-            self._nonce, self._request = nonce, _HEADER.pack(kind, checksum, identifier, 0) + nonce
+            self._nonce = nonce
+            self._request = _HEADER.pack(kind, checksum, identifier, 0) + nonce
         try:
             self._socket.sendto(self._request, (host, 0))
         except OSError:

@@ -58,7 +58,7 @@ class Failures:
 
     def failed(self, kind: Kind, error: ClusterError) -> float:
         """Log a failed write unless the error is a repeat, and return the seconds until the next attempt."""
-        if self._troubles.is_new(kind.plural, str(error), time.monotonic()):
+        if self._troubles.admit(kind.plural, str(error), time.monotonic()):
             log.warning("statusNotWritten", kind=kind.name, error=str(error))
         return self._backoff.next_delay(error.wait_s)
 
@@ -183,7 +183,7 @@ class StatusObjects:
                 await self._news.wait()
                 self._news = anyio.Event()
                 while self._due and self._reflector.synced:
-                    pause_s = await self._next()
+                    pause_s = await self._reconcile_next()
                     await anyio.sleep(pause_s)
         raise AssertionError("the loop ends by cancellation alone")
 
@@ -208,7 +208,8 @@ class StatusObjects:
         self._seen = set()
         self._wrong = {}
         for name in sorted(names):
-            report, present = self._wanted.get(name), self._reflector.store.get(f"{self._namespace}/{name}")
+            report = self._wanted.get(name)
+            present = self._reflector.store.get(f"{self._namespace}/{name}")
             if name == self._writing:
                 self._check_later(name)
             elif name not in self._due and _differs(report, present):
@@ -216,7 +217,7 @@ class StatusObjects:
                 self._wrong.setdefault(_subject(name, labels), []).append(name)
         return self._wrong
 
-    async def _next(self) -> float:
+    async def _reconcile_next(self) -> float:
         """Reconcile the next queued object, and return the seconds to wait afterwards."""
         if not self._may_write():
             return PAUSE_S
@@ -234,7 +235,8 @@ class StatusObjects:
         return self.pause_s if wrote else 0.0
 
     async def _write(self, name: str) -> bool:
-        report, present = self._wanted.get(name), self._reflector.store.get(f"{self._namespace}/{name}")
+        report = self._wanted.get(name)
+        present = self._reflector.store.get(f"{self._namespace}/{name}")
         if report is None:
             if present is not None:
                 await self._delete(name, {"uid": present.metadata.uid})

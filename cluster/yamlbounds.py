@@ -84,11 +84,13 @@ class _Meter:
         if isinstance(event, yaml.CollectionStartEvent):
             self._open.append(_Open(event.anchor, self.values, self._characters))
             self.values += 1
-            self._deepest.append(level := level + 1)
+            level += 1
+            self._deepest.append(level)
             if event.anchor is not None:
                 self._anchors[event.anchor] = None
         elif isinstance(event, yaml.CollectionEndEvent):
-            (anchor, values, characters), level = self._open.pop(), self._deepest.pop()
+            (anchor, values, characters) = self._open.pop()
+            level = self._deepest.pop()
             if anchor is not None:
                 levels = level - len(self._open)
                 self._anchors[anchor] = _Size(self.values - values, self._characters - characters, levels)

@@ -99,14 +99,14 @@ class Election:
             self._heeds_maintenance = maintenance
             for name in filter(self.labelled, self._nodes):
                 self._rank_anew(name)
-        return self._changed()
+        return self._take_changed()
 
     def renew(self, key: str) -> set[Address]:
         """Re-elect a Service's addresses under the active election rules. Return those whose owner changed."""
         view = self._services.get(key)
         if view is not None:
             self._reindex(key, set(view.addresses), set(view.addresses))
-        return self._changed()
+        return self._take_changed()
 
     def set_service(self, view: ServiceView) -> set[Address]:
         """Add or replace a Service."""
@@ -115,14 +115,14 @@ class Election:
             return set()
         self._services[view.key] = view
         self._reindex(view.key, set(old.addresses) if old else set(), set(view.addresses))
-        return self._changed()
+        return self._take_changed()
 
     def remove_service(self, key: str) -> set[Address]:
         """Forget a Service; an unknown key changes nothing."""
         old = self._services.pop(key, None)
         if old is not None:
             self._reindex(key, set(old.addresses), set())
-        return self._changed()
+        return self._take_changed()
 
     def set_node(self, view: NodeView) -> set[Address]:
         """Add or replace a Kubernetes node."""
@@ -132,7 +132,7 @@ class Election:
         self._refresh({view.name})
         if (view.maintenance, view.cordoned) != ((old.maintenance, old.cordoned) if old else (False, False)):
             self._rank_anew(view.name)
-        return self._changed()
+        return self._take_changed()
 
     def remove_node(self, name: str) -> set[Address]:
         """Remove a Kubernetes node. Under Order.CURRENT it stops being a candidate, even if its speaker is alive."""
@@ -142,7 +142,7 @@ class Election:
         self._refresh({name})
         if old is not None and old.maintenance:
             self._rank_anew(name)
-        return self._changed()
+        return self._take_changed()
 
     def set_members(self, live: Iterable[str] | None) -> set[Address]:
         """Replace the set of nodes with a live speaker; None if membership is unknown or off."""
@@ -152,7 +152,7 @@ class Election:
             self._refresh(self._known() | self._eligible | set(self._owned))
         else:
             self._refresh(before ^ self._members)
-        return self._changed()
+        return self._take_changed()
 
     def set_member(self, node: str, *, alive: bool) -> set[Address]:
         """Mark one node's speaker as alive or not. Return the addresses whose owner changed.
@@ -161,9 +161,12 @@ class Election:
         """
         if self._members is None:
             return self.set_members([node] if alive else [])
-        (self._members.add if alive else self._members.discard)(node)
+        if alive:
+            self._members.add(node)
+        else:
+            self._members.discard(node)
         self._refresh({node})
-        return self._changed()
+        return self._take_changed()
 
     def set_lost(self, node: str, prefixes: AbstractSet[Network]) -> set[Address]:
         """Replace the prefixes to which a node has no working link. Return the addresses whose owner changed."""
@@ -178,7 +181,7 @@ class Election:
                 self._elect(address, self._entries[address])
         if was_eligible and node in self._eligible and before - prefixes:
             self._compete(node)
-        return self._changed()
+        return self._take_changed()
 
     def lost(self, node: str) -> AbstractSet[Network]:
         """Return the prefixes in which a node may own no address, for example because its link is down."""
@@ -500,8 +503,8 @@ class Election:
             self._owned.setdefault(owner, set()).add(address)
         self._owners[address] = owner
 
-    def _changed(self) -> set[Address]:
-        """The addresses whose owner is different since the last call."""
+    def _take_changed(self) -> set[Address]:
+        """Return and forget the addresses whose owner has changed since the last call."""
         touched = self._touched
         self._touched = {}
         return {address for address, before in touched.items() if self._owners.get(address) != before}

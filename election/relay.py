@@ -135,7 +135,8 @@ class Shortlist:
         self._by_digest_alone = not (rule.weights or former) and rule.candidates is None
         self._visits: tuple[str, ...] = ()
         """A cache of the shortlist's nodes sorted by hash, so that `group` need not hash them again."""
-        self._nodes = self._uncounted = frozenset[str]()
+        self._nodes = frozenset[str]()
+        self._uncounted = frozenset[str]()
         self._ranked: tuple[str, ...] = ()
         self._hashed: tuple[str, ...] = ()
         """The node ranking as of the last sort, kept so that a removed node can be reinserted without hashing."""
@@ -153,14 +154,16 @@ class Shortlist:
         self._uncounted = uncounted
         if removed:
             self._ranked = _without(self._ranked, removed)
-        hashes = self._insert(added) if added else 0
+        hashes = 0
+        if added:
+            hashes += self._insert(added)
         if not self._exhaustive and self._length() > len(self._ranked):
             self._ranked = ()
             self._exhaustive = True
             hashes += self._insert(nodes)
         return hashes
 
-    def loses_only_others(self, nodes: frozenset[str], uncounted: frozenset[str]) -> bool:
+    def try_removal(self, nodes: frozenset[str], uncounted: frozenset[str]) -> bool:
         """Try the fast path of `update`, for a change that only removes nodes outside the shortlist.
 
         Return whether the change was applied. After a node failure, most shortlists take this path.

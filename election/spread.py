@@ -180,7 +180,8 @@ def buckets(weights: Mapping[str, int], holders: Mapping[str, int], part: int, n
 
     A group is sorted by hash alone, so that nodes that disagree about weights pass packets in the same direction.
     """
-    names, counted = sorted(holders), sorted(weights)
+    names = sorted(holders)
+    counted = sorted(weights)
     everyone = names if node in holders else [*names, node]
     draws = {
         name: _DRAWS.unpack(hashlib.shake_128(f"{name}#{part}".encode()).digest(_DRAWS.size))

@@ -213,7 +213,8 @@ def _has_address_of(udp: socket.socket) -> bool:
 
     The test is a route lookup. A trial bind is not enough, since it succeeds for any address with `ip_nonlocal_bind`.
     """
-    host, *_ = own = udp.getsockname()
+    own = udp.getsockname()
+    host, *_ = own
     if ip_address(host).is_unspecified:
         return True
     with socket.socket(udp.family, socket.SOCK_DGRAM) as trial:

@@ -1,7 +1,7 @@
 """Disseminates membership updates by periodic gossip and push/pull state exchanges (memberlist state.go)."""
 
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from gossip.config import PUSH_PULL_SCALE_THRESHOLD, SMALL_RING
@@ -94,15 +94,21 @@ class Dissemination:
 
     def gossip(self, now: float) -> None:
         """Send the queued messages to a few members."""
-        for member in self._recipients(now):
+        for member in self._choose_recipients(now):
             if not self._transmitter.gossip(member):
                 return
 
-    def _recipients(self, now: float) -> Iterable[Member]:
+    def _take_partners(self) -> Iterator[Member]:
+        """Yield the partners whose turn it is. Those that the caller does not ask for keep their turn."""
+        for _ in range(self._context.config.gossip_nodes):
+            name = self._partners.take()
+            yield self._membership.members[name]
+
+    def _choose_recipients(self, now: float) -> Iterable[Member]:
         config = self._context.config
         me = self._membership.me
         if self._membership.partners.in_use:
-            return (self._membership.members[self._partners.take()] for _ in range(config.gossip_nodes))
+            return self._take_partners()
         horizon = now - config.gossip_to_the_dead_time_s
 
         def wanted(member: Member) -> bool:

@@ -196,9 +196,11 @@ class Exchanges:
 
     def accept(self, source: Endpoint, now: float) -> int | None:
         """Register an incoming connection. Return its stream number, or None if it must be closed."""
-        if self._count(inbound=True) >= self._context.config.max_streams and not self._make_room():
-            self._context.reject(source, RejectReason.BUSY, "too many streams at once", now)
-            return None
+        if self._count(inbound=True) >= self._context.config.max_streams:
+            made_room = self._make_room()
+            if not made_room:
+                self._context.reject(source, RejectReason.BUSY, "too many streams at once", now)
+                return None
         self._last += 1
         self._streams[self._last] = _Stream(source, self._reader(reply=False), None, self._last)
         self._context.counters.streams_in += 1
@@ -328,7 +330,8 @@ class Exchanges:
         connections are the scarce resource.
         """
         self._buffered -= stream.reader.buffered
-        stream.answered, stream.reader = True, self._reader(reply=False)
+        stream.answered = True
+        stream.reader = self._reader(reply=False)
         stream.reader.key = key
         self._context.timers.set((TimerKind.STREAM, number), now + self._context.config.tcp_timeout_s)
         self._context.emit(WriteStream(number, self._frame(message, key)))
@@ -371,8 +374,10 @@ class Exchanges:
     def _take_reply(self, number: int, stream: _Stream, message: StreamMessage, now: float) -> None:
         self._forget(number)
         self._context.emit(CloseStream(number))
-        if isinstance(message, ErrorReply) and self._dial_again(stream, now):
-            return
+        if isinstance(message, ErrorReply):
+            retried = self._dial_again(stream, now)
+            if retried:
+                return
         if self._peers is not None and stream.reader.key is not None:
             self._peers.heard(stream.peer, stream.reader.key)
         error: str | None

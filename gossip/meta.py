@@ -142,8 +142,11 @@ class Meta:
     def decode(cls, data: bytes) -> "Meta | None":
         """Decode a member's metadata. None if it is not vipring's, or is malformed. Never raises."""
         data = bytes(data)
-        if (meta := _DECODED.get(data)) is None and (meta := cls._parse(data)) is not None:
-            _DECODED[data] = meta
+        meta = _DECODED.get(data)
+        if meta is None:
+            meta = cls._parse(data)
+            if meta is not None:
+                _DECODED[data] = meta
         return meta
 
     @classmethod
@@ -156,7 +159,8 @@ class Meta:
             return None
         if not isinstance(body, dict):
             return None
-        software, version = body.get(b"s"), body.get(b"v")
+        software = body.get(b"s")
+        version = body.get(b"v")
         draining = body.get(b"d", False)
         eligible = body.get(b"e", True)
         hashes = body.get(b"g", b"")

@@ -484,8 +484,10 @@ class SwimNode:
         lane = self._lane
         probed = self._prober.target
         direct = self._prober.direct
-        if lane is not None and lane.acked(ack.seq, now):
-            return
+        if lane is not None:
+            handled = lane.acked(ack.seq, now)
+            if handled:
+                return
         if not self._prober.acked(ack, now):
             if ack.seq in self._pings:
                 self._pings.remove(ack.seq)
@@ -564,8 +566,10 @@ class SwimNode:
     def _settle(self, now: float) -> None:
         """After handling a packet, timer or call, announce any new incarnation of this node, and schedule gossip."""
         incarnation = self._membership.me.incarnation
-        if self._lane is not None and incarnation != self._sent_incarnation and self._lane.renewed(now):
-            self._sent_incarnation = incarnation
+        if self._lane is not None and incarnation != self._sent_incarnation:
+            sent = self._lane.send_own_alive(now)
+            if sent:
+                self._sent_incarnation = incarnation
         self._dissemination.arm(now)
 
 

@@ -118,7 +118,8 @@ class _Shell:
                         case Wanted(key, session):
                             self._staged[key] = session
                         case Commit(count):
-                            latest, self._staged = self._staged, {}
+                            latest = self._staged
+                            self._staged = {}
                             assert len(latest) == count
         except EOFError:
             self._connected = False

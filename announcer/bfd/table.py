@@ -204,7 +204,8 @@ class Table:
         listen_s = config.detect_multiplier * config.receive_interval_ms / 1000 if self._restarted else 0.0
         session = Session(config, discriminator=discriminator, rng=self._rng, now=now + listen_s)
         entry = _Entry(key, session, resume_until=now + listen_s + RESUME_S)
-        self._entries[key] = self._discriminators[discriminator] = entry
+        self._entries[key] = entry
+        self._discriminators[discriminator] = entry
         self._outputs.append(entry.report)
         if self._report_at is None:
             self._report_at = now + REPORT_S

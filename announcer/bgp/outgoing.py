@@ -64,7 +64,8 @@ class Terms:
         """
         if wanted is not None:
             return wanted if self._takes(family, wanted) else None
-        same, six = self.own.get(family), self.own.get(Family.IPV6)
+        same = self.own.get(family)
+        six = self.own.get(Family.IPV6)
         # Prefer a link-local IPv6 next hop: an unnumbered peer may have no route to this node's other addresses.
         candidates = (six, same) if six is not None and six.is_link_local else (same, six)
         return next((one for one in candidates if one is not None and self._takes(family, one)), None)
@@ -164,7 +165,7 @@ class Outgoing:
             return
         due = self._due
         self._due = {}
-        gone, fresh = self._sorted(due, terms)
+        gone, fresh = self._record_sent(due, terms)
         self._asked.clear()
         for family in Family:
             yield from withdraw((prefix for prefix in gone if family_of(prefix) is family), family)
@@ -174,7 +175,7 @@ class Outgoing:
             self._greeted.add(family)
             yield end_of_routes(family)
 
-    def _sorted(
+    def _record_sent(
         self, due: Iterable[Prefix], terms: Terms
     ) -> tuple[list[Prefix], dict[tuple[Family, Path], list[Prefix]]]:
         """Split the `due` prefixes into withdrawals and advertisements grouped by path, and record them as sent."""

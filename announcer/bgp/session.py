@@ -394,9 +394,11 @@ class Session:
                 reason += f"; raise holdTime from {self.config.hold_time_s}s, or lower the router's minimum"
             if (notification.code, notification.subcode) == (Code.CEASE, Cease.COLLISION):
                 reason = self._lasting(reason, now)
-            elif (notification.code, notification.subcode) == _UNSUPPORTED_CAPABILITY and self._offer_next():
+            elif (notification.code, notification.subcode) == _UNSUPPORTED_CAPABILITY:
+                has_another_offer = self._offer_next()
                 self._note_notification(reason, ending, fault)
-                reason = ""
+                if has_another_offer:
+                    reason = ""
             else:
                 self._note_notification(reason, ending, fault)
             self._end(reason, now, notify=None, ending=ending, fault=fault)

@@ -52,7 +52,10 @@ class Channel(Generic[Sent, Received]):
 
     def flush(self) -> bool:
         """Send as many queued frames as the socket takes. True if none is left."""
-        while self._queue and self._write(self._queue[0]):
+        while self._queue:
+            written = self._write(self._queue[0])
+            if not written:
+                break
             self._queue.popleft()
         return not self._queue
 

@@ -32,7 +32,10 @@ class Child(Channel[Sent, Received]):
         """What the child sent, oldest first. A long backlog takes several calls. Never raises."""
         messages: list[Received] = []
         try:
-            while not self.ended and len(messages) < _MESSAGES_A_CALL and (frame := self.read()):
+            while not self.ended and len(messages) < _MESSAGES_A_CALL:
+                frame = self.read()
+                if not frame:
+                    break
                 messages += frame
         except (EOFError, OSError):
             self.stop()

@@ -28,7 +28,8 @@ def fork(main: Callable[[socket.socket], int]) -> tuple[socket.socket, int]:
         # Exempt the existing objects from garbage collection. It writes to them, which would end the copy-on-write
         # sharing of their pages after the fork.
         gc.freeze()
-        if pid := os.fork():
+        pid = os.fork()
+        if pid:
             return pid
         status = 1
         try:

@@ -153,7 +153,10 @@ class AddressTable:
                         # announced it recently, its takeover would otherwise not be reported to the speaker.
                         self._sightings.forget(address)
                     if self._groups is not None:
-                        (self._groups.leave if state is State.IDLE else self._groups.join)(address)
+                        if state is State.IDLE:
+                            self._groups.leave(address)
+                        else:
+                            self._groups.join(address)
                     self._outputs.append(ClaimChanged(unpacked(address), state, reason, holder, mac))
                 case Alarm():
                     self._conflicts.alarm(output, now)

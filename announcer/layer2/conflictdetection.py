@@ -126,7 +126,7 @@ class ConflictDetector:
         if not alarm.marked and not self._answers_everything(alarm.mac, now):
             self._test_for_proxy(alarm.address, now)
 
-    def tested(self, frame: Said, now: float) -> bool:
+    def hear_test_reply(self, frame: Said, now: float) -> bool:
         """Return whether the frame answers this node's test for proxy ARP, which is a probe for an unused address.
 
         If it does, the sender is recorded as a proxy ARP host.
@@ -173,7 +173,7 @@ class ConflictDetector:
             return
         # The interval grows with the ring, so that the total rate of all members' probes stays bounded.
         self._probe_at = now + max(0.0, (self._neighbours.ring.living + 1) / RING_PROBES_PER_S - PROBE_S / 2)
-        address = self._next(announced, now)
+        address = self._choose_address(announced, now)
         if address is None:
             return
         self._last_probe = address, self._entropy(NONCE_BYTES)
@@ -194,7 +194,7 @@ class ConflictDetector:
 
     # The methods below choose which addresses to probe for, and classify the hosts that reply.
 
-    def _next(self, announced: Collection[bytes], now: float) -> bytes | None:
+    def _choose_address(self, announced: Collection[bytes], now: float) -> bytes | None:
         """Choose the next address to probe for. While there are conflicts, every second probe is for one of them."""
         self._contested_next = not self._contested_next
         if self._contests and self._contested_next:
@@ -209,7 +209,8 @@ class ConflictDetector:
         if not self._round and now >= self._round_at:
             self._begin_round(announced, now)
         while self._round:
-            if (address := self._round.pop()) in announced:
+            address = self._round.pop()
+            if address in announced:
                 return address
         return None
 

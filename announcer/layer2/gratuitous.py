@@ -258,12 +258,15 @@ class GratuitousSchedule:
         frames: list[Due] = []
         while self._ready and self.allowed_at <= now:
             entry = heapq.heappop(self._ready)
-            if self._alive(entry) and (due := self._next(entry, now)) is not None:
+            if not self._alive(entry):
+                continue
+            due = self._advance(entry, now)
+            if due is not None:
                 self.count_frame(due.interface)
                 frames.append(due)
         return frames
 
-    def _next(self, entry: _Entry, now: float) -> Due | None:
+    def _advance(self, entry: _Entry, now: float) -> Due | None:
         """Advance the entry's burst and return its frame, or None if the frame is too late or no longer needed."""
         address = entry.address
         interface = entry.interface

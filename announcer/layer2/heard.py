@@ -33,7 +33,7 @@ class HeardMembers:
         self._reported: dict[str, tuple[Address, ...]] = {}
         self._due = float("-inf")
 
-    def news(self, now: float) -> list[MembersHeard]:
+    def take_news(self, now: float) -> list[MembersHeard]:
         """Return an event if an interface's sample of member addresses has changed. Checks at most once in EVERY_S."""
         if now < self._due:
             return []

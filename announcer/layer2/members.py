@@ -70,7 +70,9 @@ class MemberFrames:
             # A notice is no attempt to take the address, but it gets its reply: another ring may be polling this node.
             claimed_here = False
         if isinstance(reply, bytes):
-            go = claimed_here and self._claims.asked(target, trailer, now)
+            go = False
+            if claimed_here:
+                go = self._claims.asked(target, trailer, now)
             return self._sign_answer(reply, trailer, flags=FLAG_GO if go else 0)
         if reply is not DropReason.NOT_ANNOUNCED:
             return reply
@@ -102,7 +104,7 @@ class MemberFrames:
                 interface, name, heard.sender_mac
             ):
                 self._claims.strangers.queried(interface, address, name, now)
-        elif signer.verifies(heard, trailer, address) and self._neighbours.selection.is_home(
+        elif signer.verify(heard, trailer, address) and self._neighbours.selection.is_home(
             interface, address
         ):
             self._neighbours.repeated.forget(name)
@@ -125,7 +127,7 @@ class MemberFrames:
         assert signer is not None
         if trailer.kind is Kind.ANSWER:
             self._receive_answer(interface, heard, trailer, now)
-        elif not signer.verifies(heard, trailer):
+        elif not signer.verify(heard, trailer):
             self._unsigned.hear(interface, heard, now, marked=True)
         elif trailer.kind is Kind.HELLO:
             busy = self._receive_hello(interface, heard, trailer, now)
@@ -173,14 +175,15 @@ class MemberFrames:
         assert signer is not None
         address = heard.sender_ip
         name = trailer.name
-        lost, asked = self._heal_probes.nonce(name), self._member_probes.nonce(name)
-        reunited = lost is not None and signer.verifies(heard, trailer, lost)
-        vouched = asked is not None and signer.verifies(heard, trailer, asked)
+        lost = self._heal_probes.nonce(name)
+        asked = self._member_probes.nonce(name)
+        reunited = lost is not None and signer.verify(heard, trailer, lost)
+        vouched = asked is not None and signer.verify(heard, trailer, asked)
         claimed = self._neighbours.selection.is_home(interface, address) and any(
-            signer.verifies(heard, trailer, nonce) for nonce in self._claims.nonces(address, name)
+            signer.verify(heard, trailer, nonce) for nonce in self._claims.nonces(address, name)
         )
         audit = self._conflicts.nonce(address)
-        twice = bool(audit) and signer.verifies(heard, trailer, audit)
+        twice = bool(audit) and signer.verify(heard, trailer, audit)
         if reunited or vouched or claimed or twice:
             self._neighbours.link_probes.prove(interface, heard, now)
         else:
@@ -188,13 +191,15 @@ class MemberFrames:
             # The reply matches no outstanding probe, but it may be a member's late or duplicate reply, which is no
             # conflict. Recognise that by the member's MAC or, for its other interfaces, by a recent nonce.
             of_member = self._neighbours.members.is_at(interface, name, heard.sender_mac) or any(
-                signer.verifies(heard, trailer, nonce) for nonce in self._claims.recent_nonces(address)
+                signer.verify(heard, trailer, nonce) for nonce in self._claims.recent_nonces(address)
             )
             if not of_member:
                 self._unsigned.hear(interface, heard, now, marked=True)
-        if reunited and self._heal_probes.answered(name, now):
-            self._claims.partition_healed(now)
-            self._neighbours.hellos.reunited(interface, now)
+        if reunited:
+            healed = self._heal_probes.answered(name, now)
+            if healed:
+                self._claims.partition_healed(now)
+                self._neighbours.hellos.reunited(interface, now)
         if vouched:
             self._member_probes.answered(name)
         elif claimed:

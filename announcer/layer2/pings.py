@@ -71,11 +71,12 @@ class Pings:
         """
         self._left -= 1
         echo = icmp.read(frame, mac)
-        if echo is None or echo.asked not in self._answering or self._came_back(echo):
+        if echo is None or echo.asked not in self._answering:
             return None
-        return None if kernel_has(echo.asked) else echo.reply
+        looped = self._record_request(echo)
+        return None if looped or kernel_has(echo.asked) else echo.reply
 
-    def _came_back(self, echo: icmp.Echo) -> bool:
+    def _record_request(self, echo: icmp.Echo) -> bool:
         """Record the request, and return whether it is a looped copy: one that was seen before with a higher TTL."""
         hops = self._seen.pop(echo.origin, 0)
         self._seen[echo.origin] = max(hops, echo.hops)

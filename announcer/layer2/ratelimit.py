@@ -37,8 +37,10 @@ class RateLimiter(Generic[K]):
         if last is not None and now - last.at < self._again_s:
             last.left_out += times
             return None
-        if last is None and not self._has_room(now):
-            return None
+        if last is None:
+            self._make_room(now)
+            if len(self._reported) >= self._most:
+                return None
         self._reported[what] = _Last(now)
         self._reported.move_to_end(what)
         return last.left_out if last is not None else 0
@@ -47,11 +49,10 @@ class RateLimiter(Generic[K]):
         """Forget the key, so that its next occurrence is reported at once."""
         self._reported.pop(what, None)
 
-    def _has_room(self, now: float) -> bool:
-        """Whether another key can be tracked. A full table first evicts its oldest key, if that has expired."""
+    def _make_room(self, now: float) -> None:
+        """Evict the oldest key of a full table, if that key has expired."""
         if (
             len(self._reported) >= self._most
             and now - next(iter(self._reported.values())).at >= self._again_s
         ):
             self._reported.popitem(last=False)
-        return len(self._reported) < self._most

@@ -287,7 +287,7 @@ class ResponderCore:
             case Renew() | Add() | Remove() | HandOver() if command.epoch == self._lease.epoch:
                 if self._renew(command, now):
                     self._addresses.change(command, now)
-                self._outputs += self._heard.news(now)
+                self._outputs += self._heard.take_news(now)
             case _:
                 pass
         self._drain_outputs(now)
@@ -301,7 +301,7 @@ class ResponderCore:
         if type(command) is not Renew or command.epoch != self._lease.epoch or now >= self._quiet_until:
             return False
         self._renew(command, now)
-        self._outputs += self._heard.news(now)
+        self._outputs += self._heard.take_news(now)
         return not (self._outputs or self.waits)
 
     def _set(self, command: Pace | LimitArp | RepeatEvery | Ping | Confine, now: float) -> None:
@@ -334,7 +334,7 @@ class ResponderCore:
         if command.alive:
             self._neighbours.hellos.meet(command.names, now)
             self._links.members_joined()
-            if self._heal_probes.back(command.names, now):
+            if self._heal_probes.handle_joins(command.names, now):
                 self._claims.partition_healed(now)
         else:
             self._neighbours.repeated.forget(*command.names)
@@ -414,8 +414,11 @@ class ResponderCore:
         # Test for `bytes`, because `isinstance` with the enum DropReason is slower.
         if isinstance(reply, bytes):
             return reply
-        if view is None or not self._hear_query(interface, frame, now):
-            self._counts.drop(reply, now)
+        if view is not None:
+            was_query = self._hear_query(interface, frame, now)
+            if was_query:
+                return None
+        self._counts.drop(reply, now)
         return None
 
     def _hear_query(self, interface: int, frame: bytes, now: float) -> bool:

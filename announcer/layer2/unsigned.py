@@ -48,9 +48,9 @@ class UnsignedFrames:
                     self._claims.strangers.member_started(heard.sender_mac, now)
                     self._claims.retry_conflicted(now)
                 return self._neighbours.members.unsigned_at(interface, heard.sender_mac) is not None
-            if self._is_unknown_hello(interface, heard, now):
+            if self._hear_unknown_hello(interface, heard, now):
                 self._claims.heard_unknown_speaker(interface, now)
-            if self._conflicts.tested(heard, now):
+            if self._conflicts.hear_test_reply(heard, now):
                 return True
         address = heard.sender_ip
         if address not in self._claims or not self._neighbours.selection.is_home(interface, address):
@@ -83,13 +83,13 @@ class UnsignedFrames:
         go = self._claims.asked(probe.target_ip, trailer, now)
         return arp.encode(echo.let_go(answer)) if go else reply
 
-    def _is_unknown_hello(self, interface: int, heard: Said, now: float) -> bool:
-        return (
-            self._neighbours.sender.wire.loses_trailers
-            and not self._neighbours.members.hears_signatures(interface)
-            and self._hellos.hear(interface, heard, now)
-            and not self._neighbours.selection.is_mine(heard.sender_mac)
-        )
+    def _hear_unknown_hello(self, interface: int, heard: Said, now: float) -> bool:
+        """Record a frame that may be a hello without its signature. Return whether it seems another speaker's."""
+        neighbours = self._neighbours
+        if not neighbours.sender.wire.loses_trailers or neighbours.members.hears_signatures(interface):
+            return False
+        seems_hello = self._hellos.hear(interface, heard, now)
+        return seems_hello and not neighbours.selection.is_mine(heard.sender_mac)
 
     def _hear_probe(self, interface: int, heard: Said, now: float) -> bool:
         """Handle a member's unsigned probe for an address that this node claims. Return False for any other frame."""

@@ -83,18 +83,16 @@ class ListKeeper:
                 for number in sorted(table.client_lists):
                     name = clientrules.name(number)
                     clients = yield from _count(kernel, version, name)
-                    full = (
-                        self._has_refused((version, number), counters[name], table.list_size)
-                        or clients >= table.list_size
-                    )
+                    overflowed = self._track_overflow((version, number), counters[name], table.list_size)
+                    full = overflowed or clients >= table.list_size
                     lists.append(ListUsage(version, number, clients, table.list_size, full))
             if (usage := ClientListUsage(tuple(lists))) != self._reported:
                 self._reported = usage
                 self._report(usage)
         self._measure_at = started + max(MEASURE_S, (monotonic() - started) / MEASURE_SHARE)
 
-    def _has_refused(self, key: tuple[int, int], counter: int, size: int) -> bool:
-        """Whether a set of recorded connections has overflowed so recently that an open one may be missing.
+    def _track_overflow(self, key: tuple[int, int], counter: int, size: int) -> bool:
+        """Record a set's overflow count. Return whether it rose so recently that an open connection may be missing.
 
         `key` is the IP version and the set's number, `counter` its overflow count, and `size` its capacity. An
         overflow is remembered for a little over REFRESH_S, within which each open connection is reported again.

@@ -215,7 +215,9 @@ class _Shell:
         # Do not poll nftables for changes while both the IPv4 and the IPv6 table have failed. The kernel module
         # nf_tables may be missing, and then each query would run modprobe.
         may_ask = not all(table.has_failed for table in tables)
-        changed = may_ask and self._changes.take(sum(table.element_writes for table in tables))
+        changed = False
+        if may_ask:
+            changed = self._changes.take(sum(table.element_writes for table in tables))
         self._check_at = math.inf
         self._sync([table for table in tables if changed or now >= table.sync_at])
         self._lists.check(now, measure=self._counters_at < math.inf)
@@ -268,7 +270,10 @@ class _Shell:
             next(self._jobs[0])
         except StopIteration as done:
             is_deletion = self._jobs.popleft() is self._deleting
-            (self._resetter.report_deletions if is_deletion else self._channel.send)(done.value)
+            if is_deletion:
+                self._resetter.report_deletions(done.value)
+            else:
+                self._channel.send(done.value)
 
     def _prepare_resets(self, version: int) -> None:
         self._tables[version].prepare_resets(monotonic())

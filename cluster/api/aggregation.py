@@ -254,7 +254,9 @@ class EventQueue:
         share = self._share(post.key)
         if isinstance(post, Patch):
             share.known.pop(post.key, None)
-        elif (waiting := share.pending.pop(post.key, None)) is not None and not gone:
+            return
+        waiting = share.pending.pop(post.key, None)
+        if waiting is not None and not gone:
             self._drop(waiting.ref, waiting.count)
 
     def give_up(self) -> None:

@@ -249,7 +249,8 @@ class ApiClient:
                         read=read,
                     )
                     items.extend(page.items)
-                    token, size = page.continue_token, next_limit(page, limit)
+                    token = page.continue_token
+                    size = next_limit(page, limit)
                     if not token:
                         return items, page.resource_version
                 raise BadResponseError(f"{path}: the list has more than {MAX_PAGES} pages")
@@ -358,8 +359,10 @@ class ApiClient:
                     self._throttle.answered()
                     yield response
                     return
-                refused = response.status_code == 401
-                if last_try or not refused or not await self._renew_token():
+                renewed = False
+                if response.status_code == 401 and not last_try:
+                    renewed = await self._renew_token()
+                if not renewed:
                     error = await _api_error(response)
                     if error.status == 429:
                         self._throttle.refused(sent_at, time.monotonic(), error.wait_s)

@@ -82,4 +82,5 @@ class Corrections:
         return sorted(due)
 
     def _pause(self, pause_s: float, now: float) -> None:
-        self._pause_s, self._retry_at = pause_s, now + pause_s * self._rng.uniform(1 - _JITTER, 1)
+        self._pause_s = pause_s
+        self._retry_at = now + pause_s * self._rng.uniform(1 - _JITTER, 1)

@@ -22,14 +22,17 @@ class ErrorLogFilter:
     def __init__(self) -> None:
         self._logged: dict[str, tuple[str, float]] = {}
 
-    def is_new(self, kind: str, error: str, now: float) -> bool:
-        """Return whether to log this error. `now` is monotonic seconds."""
+    def admit(self, kind: str, error: str, now: float) -> bool:
+        """Return whether to log this error, and if so, record it as logged. `now` is monotonic seconds."""
         sort = re.sub(r"\d+", "", error)
         last, logged_at = self._logged.get(kind, ("", -math.inf))
         if sort == last or now - logged_at < AGAIN_S:
             return False
         self._logged[kind] = sort, now
         return True
+
+    is_new = admit
+    """The released name of `admit`."""
 
     def over(self, kind: str) -> None:
         """Record that the outage has ended for this kind of object, so that its next error is logged."""
@@ -62,4 +65,5 @@ class ApiTroubles:
         if isinstance(news, ObjectSkipped):
             return Line("warning", "objectSkipped", fields)
         self.errors[kind] = news.error
-        return Line("warning", "apiTrouble", fields) if self._filter.is_new(kind, news.error, now) else None
+        admitted = self._filter.admit(kind, news.error, now)
+        return Line("warning", "apiTrouble", fields) if admitted else None

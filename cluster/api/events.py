@@ -105,7 +105,10 @@ class EventRecorder:
 
     def _log_lost(self) -> None:
         now = time.monotonic()
-        if now >= self._log_at and (lost := self._queue.take_lost()) is not None:
+        if now < self._log_at:
+            return
+        lost = self._queue.take_lost()
+        if lost is not None:
             self._log_at = now + LOG_INTERVAL_S
             log.warning("eventsLost", count=lost.count, about=str(lost), error=self.last_error)
 

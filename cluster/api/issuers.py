@@ -18,7 +18,8 @@ def signed(certificate: bytes, issuer: bytes, now: datetime) -> bool:
     The result is False for a CA with name constraints or with an unknown critical extension.
     """
     try:
-        leaf, ca = x509.load_der_x509_certificate(certificate), x509.load_der_x509_certificate(issuer)
+        leaf = x509.load_der_x509_certificate(certificate)
+        ca = x509.load_der_x509_certificate(issuer)
         hashed = leaf.signature_hash_algorithm
         if not ca.not_valid_before_utc <= now <= ca.not_valid_after_utc or not _may_sign(ca):
             return False

@@ -175,7 +175,8 @@ class Reflector(Generic[T]):
         count = 0
         while self._outputs:
             count += 1
-            match output := self._outputs.popleft():
+            output = self._outputs.popleft()
+            match output:
                 case RequestPage() | OpenWatch() | CloseWatch():
                     self._request = output
                 case Synced() | Upserted() | Deleted():

@@ -63,13 +63,13 @@ class ClientTls:
         self._anchors: list[bytes] = []
         self._vouched: ssl.SSLContext | None = None
         self._reload()
-        self._context = self._made()
+        self._context = self._make_context()
 
     def contexts(self) -> tuple[ssl.SSLContext, ...]:
         """Return the TLS contexts to try in order, until one accepts the server's certificate."""
         if self._reload():
             with suppress(CredentialsError):
-                self._context = self._made()
+                self._context = self._make_context()
                 self._vouched = None
         return (self._context,) if self._vouched is None else (self._context, self._vouched)
 
@@ -93,10 +93,12 @@ class ClientTls:
 
     def _reload(self) -> bool:
         """Reload the CA, certificate and key files, and return whether any content has changed."""
-        renewed = [content.renewed() for content in (self._ca, self._cert, self._key)]
-        return any(renewed)
+        changed = False
+        for content in (self._ca, self._cert, self._key):
+            changed |= content.reload()
+        return changed
 
-    def _made(self) -> ssl.SSLContext:
+    def _make_context(self) -> ssl.SSLContext:
         context = self._bare()
         anchors = certificates(self._ca.data) if self._ca.data is not None else []
         usable = [anchor for anchor in anchors if _loaded(context, anchor)]
@@ -152,7 +154,7 @@ class _Content:
     def given(self) -> bool:
         return self.path is not None or bool(self.data)
 
-    def renewed(self) -> bool:
+    def reload(self) -> bool:
         """Reload the file, and return whether its content has changed. If it is unreadable, the old data stays."""
         if self.path is None:
             return False

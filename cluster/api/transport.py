@@ -83,7 +83,9 @@ class Transport(httpx2.AsyncBaseTransport):
         if old := [context for context in self._pools if context not in contexts]:
             for pool in self._retired:
                 await pool.aclose()
-            self._retired = [self._pools.pop(context) for context in old]
+            self._retired = []
+            for context in old:
+                self._retired.append(self._pools.pop(context))
 
     async def _vouched(self, request: httpx2.Request) -> ssl.SSLContext | None:
         """Fetch the server's rejected certificate, and return a context that trusts it if a configured CA signed it."""

@@ -266,7 +266,8 @@ class ListWatch(Generic[T]):
 
         No full list may be in progress. Pass the returned handle to `end_part`.
         """
-        self._parts.add(part := Part())
+        part = Part()
+        self._parts.add(part)
         return part
 
     def end_part(self, part: Part, covers: Callable[[T], bool], objects: Iterable[T]) -> None:
@@ -518,7 +519,8 @@ class ListWatch(Generic[T]):
             self._outputs.append(Upserted(obj, old))
 
     def _delete(self, key: str) -> None:
-        if (gone := self._store.pop(key, None)) is not None:
+        gone = self._store.pop(key, None)
+        if gone is not None:
             self._outputs.append(Deleted(gone))
 
     def _is_outdated(self, metadata: Identity) -> bool:

@@ -162,7 +162,8 @@ def decode_in_batches(data: bytes, read: Read[T], what: str) -> Iterator[Page[T]
     skipped: list[Skipped] = []
     since_yield = 0
     for raw in page.items or ():
-        if (since_yield := since_yield + len(raw)) > _BYTES_PER_ITERATION:
+        since_yield += len(raw)
+        if since_yield > _BYTES_PER_ITERATION:
             since_yield = len(raw)
             yield None
         if isinstance(found := read_or_skip(read, raw), Skipped):

@@ -21,7 +21,8 @@ class Reservations:
         self._preferred: dict[str, int] = {}
         """The rank in priority order of each pool that has both a `serviceAllocation` and auto-assign, by pool name."""
         self._by_name: dict[str, list[str]] = {}
-        self._by_namespace = self._by_service = SelectorIndex[str](())
+        self._by_namespace = SelectorIndex[str](())
+        self._by_service = SelectorIndex[str](())
         """Indexes of the reserved pools by Namespace selector and Service selector, to avoid testing every pool."""
         self._common: list[str] = []
 

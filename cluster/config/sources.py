@@ -110,7 +110,8 @@ class Sources:
 
     def set_config_map(self, config_map: ConfigMap | None) -> bool:
         """Parse the added or changed configuration ConfigMap; None means it was deleted. Always returns True."""
-        self._config_map, self._of_config_map = config_map, read_config(config_map, self._last_good)
+        self._config_map = config_map
+        self._of_config_map = read_config(config_map, self._last_good)
         self._had_config_map |= config_map is not None
         if isinstance(self._of_config_map, Config):
             self._last_good = self._of_config_map

@@ -125,11 +125,15 @@ class SliceWatch:
 
     async def _keep_listing(self) -> Never:
         while True:
-            if not self._watching or (part := self._own.take_list(self._busy)) is None:
+            part = None
+            if self._watching:
+                part = self._own.take_list(self._busy)
+            if part is None:
                 await self._news.wait()
                 continue
             self._busy.add(part.namespace)
-            await anyio.sleep(await self._list(part))
+            retry_s = await self._list(part)
+            await anyio.sleep(retry_s)
             self._busy.remove(part.namespace)
 
     async def _list(self, part: PartialList) -> float:
@@ -139,7 +143,8 @@ class SliceWatch:
         except ClusterError as error:
             for key in part.services:
                 self._own.outdate(key)
-            self._failed, retry_s = True, self._backoff.next_delay(error.wait_s)
+            self._failed = True
+            retry_s = self._backoff.next_delay(error.wait_s)
             self._on_trouble(Trouble(str(error), retry_s, error.status))
             return retry_s
         if self._failed and part.names:

@@ -95,7 +95,8 @@ class Flooding:
             self._declared[message.node].missing.discard(source.host)
         members = self._membership.members
         partners = self._membership.partners
-        member, accuser = members.get(message.node), members.get(message.accuser)
+        member = members.get(message.node)
+        accuser = members.get(message.accuser)
         if not partners.in_use or member is None or member is self._membership.me:
             return
         if accuser is not None and accuser.endpoint.host == source.host:

@@ -219,7 +219,7 @@ class FastLane:
         suspected = self._membership.members[declaration.node].suspicion is not None
         return suspected and not self._quorum.is_fresh(declaration.node, now)
 
-    def renewed(self, now: float) -> bool:
+    def send_own_alive(self, now: float) -> bool:
         """Send this node's Alive message directly to all members, after a join, refutation or metadata change.
 
         Gossip alone may miss a member for half a minute. Return False without sending if the ring has no other vipring

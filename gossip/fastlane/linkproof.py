@@ -12,7 +12,8 @@ class LinkProof:
     __slots__ = ("_last", "_other", "_wire_at", "has_wire")
 
     def __init__(self) -> None:
-        self._last = self._other = ("", _NEVER)
+        self._last = ("", _NEVER)
+        self._other = ("", _NEVER)
         self._wire_at = _NEVER
         self.has_wire = False
         """Whether the application has ever reported the result of an ARP or NDP probe."""

@@ -291,7 +291,7 @@ class Monitor:
     def accused(self, name: str, accuser: str, now: float) -> None:
         """Record another monitor's accusation, and start monitoring the accused member if necessary."""
         self.schedule.wake(now)
-        if (watch := self._watch(name, now)) is not None:
+        if (watch := self._start_watching(name, now)) is not None:
             self._quorum.agreed(watch, accuser, now)
 
     def wire_evidence(self, name: str, answer: WireAnswer, *, own_link_proven: bool, now: float) -> None:
@@ -315,7 +315,8 @@ class Monitor:
             return
         self._chosen = True
         before = list(islice(self._circle.before(self._me.name), WATCHERS))
-        self._targets, self._nearest = frozenset(before), next(iter(before), "")
+        self._targets = frozenset(before)
+        self._nearest = next(iter(before), "")
         self._losses = {name: each for name, each in self._losses.items() if not each.is_stale(now)}
         # Iterate over the list, because a set's order differs between runs, and simulations must be reproducible.
         for name in before:
@@ -324,7 +325,7 @@ class Monitor:
             if name not in self._targets:
                 del self._watches[name]
 
-    def _watch(self, name: str, now: float) -> Watch | None:
+    def _start_watching(self, name: str, now: float) -> Watch | None:
         """Return a member's monitoring state, and start monitoring it if necessary. None if too many are monitored."""
         watch = self._watches.get(name)
         if watch is None and len(self._watches) < WATCHERS + _EXTRA_MAX:
@@ -338,8 +339,10 @@ class Monitor:
         if member is None or not member.state.present:
             return
         watch.asked(now, signed=signed)
-        if self._nonce and watch.echoes.send(self._nonce, now):
-            self._context.emit(SendEcho(member.endpoint.host, self._nonce))
+        if self._nonce:
+            echo_is_due = watch.echoes.send(self._nonce, now)
+            if echo_is_due:
+                self._context.emit(SendEcho(member.endpoint.host, self._nonce))
         if signed:
             self._pinger.direct(watch, member, now)
 
@@ -401,7 +404,10 @@ class Monitor:
         begun = 0
         for name in self._circle.before(self._me.name):
             if name not in self._watches:
-                if begun == _BEYOND or self._watch(name, now) is None:
+                if begun == _BEYOND:
+                    return
+                watch = self._start_watching(name, now)
+                if watch is None:
                     return
                 begun += 1
 

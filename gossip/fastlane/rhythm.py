@@ -44,7 +44,8 @@ class Rhythm:
     def __init__(self, interval_s: float, rng: random.Random) -> None:
         self._interval_s = interval_s
         self._rng = rng
-        self._due = self._ticked_at = float("-inf")
+        self._due = float("-inf")
+        self._ticked_at = float("-inf")
         self._shift_s = 0.0
         self.skipped = 0
         """How many heartbeats this node skips before its heartbeat timer fires again."""
@@ -98,7 +99,7 @@ class Rhythm:
         tick = self._due + round((at - self._due) / self._interval_s) * self._interval_s
         return tick if abs(tick - at) <= within_s else at
 
-    def met(self, now: float) -> float | None:
+    def align_with_ping(self, now: float) -> float | None:
         """Shift this node's future heartbeats towards the timing of a monitoring peer, whose ping has just arrived.
 
         Return the next heartbeat's deadline if it is close enough to send that heartbeat now, else None.

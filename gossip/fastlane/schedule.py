@@ -71,7 +71,9 @@ class Schedule:
             self.slots.pinged(now, follow=follow)
             if self.slots.missed_at() is None:
                 self._timers.cancel(_MISSED_SLOT)
-        due = self.rhythm.met(now) if follow else None
+        if not follow:
+            return None
+        due = self.rhythm.align_with_ping(now)
         return due if due is not None and _TICK in self._timers else None
 
     def tick_near(self, at: float, within_s: float) -> float:

@@ -28,7 +28,9 @@ class Watch:
         self.name: Final = name
         self.echoes: Final = Echoes()
         self.loss: Final = loss or PacketLoss()
-        self._sent_at = self._heard_at = self._silent_since = _NEVER
+        self._sent_at = _NEVER
+        self._heard_at = _NEVER
+        self._silent_since = _NEVER
         self._echo_only = False
         self._end_silence()
 

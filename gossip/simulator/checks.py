@@ -144,7 +144,8 @@ class Checks:
         wrong = []
         for name in simulation.running():
             absent = simulation.host(name).absent
-            lacks, keeps = sorted(absent - gone), sorted(gone - absent)
+            lacks = sorted(absent - gone)
+            keeps = sorted(gone - absent)
             if lacks or keeps:
                 wrong.append(
                     f"{name}"

@@ -166,7 +166,8 @@ def _choose(choice: Choice, here: Sequence[str], total: int, rng: random.Random)
 
 
 def _random_fault(within_s: float, rng: random.Random) -> AnyFault:
-    at, lasts = round(rng.uniform(0.0, within_s), 3), round(rng.expovariate(1.0 / 8.0), 3)
+    at = round(rng.uniform(0.0, within_s), 3)
+    lasts = round(rng.expovariate(1.0 / 8.0), 3)
     few: Choice = rng.choice((1, 1, 1, 2, "25%"))
     disturbed = Network(
         latency=Latency(spread_s=rng.choice((0.0004, 0.005, 0.05)), shape="lognormal"),

@@ -88,7 +88,8 @@ class Host:
         """The remote end of each open stream, by the local stream number."""
         self.absent: set[str] = set()
         """The members that this member does not consider alive."""
-        self._local = self._since = now
+        self._local = now
+        self._since = now
         self._rate = 1.0
 
     def clock(self, now: float) -> float:

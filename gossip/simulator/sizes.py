@@ -67,7 +67,8 @@ def allowed(config: SwimConfig, names: int, sizes: Mapping[str, int]) -> dict[st
 
 
 def _of_lane(lane: FastLaneConfig, others: int) -> dict[str, int]:
-    watches, healed = min(_WATCHES_MAX, others), min(_HEALED_MAX, others)
+    watches = min(_WATCHES_MAX, others)
+    healed = min(_HEALED_MAX, others)
     # Bound the pending pings. A node that catches up after a delay may send heartbeats twice per interval. Each time,
     # it sends up to five pings per monitored member: one direct, two indirect, and one to each of the two
     # intermediaries. Dead members are pinged four times a second.

@@ -169,7 +169,9 @@ def run(setting: Setting, seed: int, schedule: tuple[AnyFault, ...] | None = Non
     for fault in faults:
         simulation.at(fault.at_s, partial(begin, fault))
     simulation.run(faulty_s)
-    settled = settled_now() or simulation.run_until(settled_now, within_s=bounds.convergence_s)
+    settled = settled_now()
+    if not settled:
+        settled = simulation.run_until(settled_now, within_s=bounds.convergence_s)
     simulation.run(max(0.0, began_at + max(setting.at_least_s, plan.at_least_s) - simulation.now))
     checks.finish(settled=settled)
     return Outcome(

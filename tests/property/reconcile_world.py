@@ -94,7 +94,8 @@ class World:
         self.events.append((each.metadata.key, each))
 
     def create_or_edit(self) -> None:
-        name, spec = self.rng.choice(NAMES), self.rng.choice(SPECS)
+        name = self.rng.choice(NAMES)
+        spec = self.rng.choice(SPECS)
         known = self.objects.get(f"default/{name}")
         self.uids += known is None
         uid = known.metadata.uid if known else f"uid-{self.uids}"

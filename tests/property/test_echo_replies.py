@@ -13,9 +13,11 @@ from scapy.layers.l2 import Ether
 
 from announcer.layer2.wire import icmp
 
-MAC, ASKER = "02:00:00:00:00:01", "02:00:00:00:00:aa"
+MAC = "02:00:00:00:00:01"
+ASKER = "02:00:00:00:00:aa"
 OURS = bytes.fromhex(MAC.replace(":", ""))
-WORDS, BYTES = st.integers(0, 0xFFFF), st.integers(0, 255)
+WORDS = st.integers(0, 0xFFFF)
+BYTES = st.integers(0, 255)
 
 
 def checksum(data):

@@ -93,7 +93,8 @@ class History:
 
     def works(self, name, address):
         """Whether a node could announce an address, whatever its Services are."""
-        node, lost = self.nodes.get(name), self.lost.get(name, ())
+        node = self.nodes.get(name)
+        lost = self.lost.get(name, ())
         return (
             (self.members is None or name in self.members)
             and (self.order is Order.V09 or (node and not node.excluded and not node.network_unavailable))

@@ -42,7 +42,8 @@ def test_any_bytes_get_a_verdict(data: bytes) -> None:
     reply = arp.answer(data, MAC, {VIP})
     if isinstance(reply, DropReason):
         return
-    asked, verdict = arp.parse(data), arp.parse(reply)
+    asked = arp.parse(data)
+    verdict = arp.parse(reply)
     assert isinstance(asked, Said)
     assert isinstance(verdict, Said)
     assert asked.operation == arp.REQUEST

@@ -6,7 +6,8 @@ from hypothesis import strategies as st
 from cluster.config.labelindex import LabelIndex, SelectorIndex
 from cluster.config.model import LabelRequirement, Selector, selected
 
-KEYS, VALUES = st.sampled_from("abc"), st.sampled_from(["", "x", "y"])
+KEYS = st.sampled_from("abc")
+VALUES = st.sampled_from(["", "x", "y"])
 LABELS = st.dictionaries(KEYS, VALUES)
 REQUIREMENTS = st.builds(
     LabelRequirement, KEYS, st.sampled_from(["In", "NotIn", "Exists", "DoesNotExist"]), st.frozensets(VALUES)

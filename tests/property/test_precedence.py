@@ -13,7 +13,8 @@ from tests.unit.controller.simulated import Cluster
 
 FOURS = [f"198.18.1.{number}" for number in range(8)]
 SIXES = [f"2001:2::10{number}" for number in range(8)]
-POOL, OTHER = pool("a", "198.18.1.0/29", "2001:2::100/125"), pool("b", "198.18.2.0/29")
+POOL = pool("a", "198.18.1.0/29", "2001:2::100/125")
+OTHER = pool("b", "198.18.2.0/29")
 IPS = ADDRESS_ANNOTATIONS[0]
 RUNS = 60
 
@@ -110,7 +111,8 @@ def test_the_pool_may_return_before_the_watch_shows_the_annotation():
 
 @pytest.mark.parametrize("forged", ["198.18.2.1", FOURS[0], SIXES[0], "nonsense", f"{FOURS[3]},{FOURS[4]}"])
 def test_a_forged_annotation_gets_nothing_that_a_request_would_not(forged):
-    holder, forger = service("holder", ingress=[FOURS[0]]), service(annotations={FORMER: forged})
+    holder = service("holder", ingress=[FOURS[0]])
+    forger = service(annotations={FORMER: forged})
     assert Cluster(resources(POOL, kept(OTHER, apps="other")), holder, forger).ips() == [FOURS[1]]
 
 
@@ -126,7 +128,8 @@ def test_a_released_address_goes_to_a_request_first(request_):
 
 
 def test_a_request_that_cannot_be_met_blocks_no_address():
-    web, late = created(1, "web", FOURS[0], make=dual), created(2, "late", FOURS[0], SIXES[0], make=dual)
+    web = created(1, "web", FOURS[0], make=dual)
+    late = created(2, "late", FOURS[0], SIXES[0], make=dual)
     assert Cluster(resources(pool("a", FOURS[0], SIXES[0])), web, late).ips() == [FOURS[0], SIXES[0]]
 
 

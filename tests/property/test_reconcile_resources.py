@@ -104,7 +104,8 @@ class World:
     def edit(self) -> None:
         """Sharing key and port follow from the uid: an edit of those would make two statuses clash by itself."""
         pick = self.rng.choice
-        namespace, name = pick("xy"), pick("abc")
+        namespace = pick("xy")
+        name = pick("abc")
         known = self.objects.get(f"{namespace}/{name}")
         uid = known.metadata.uid if known else str(self.rng.random())
         fixed = random.Random(uid).choice
@@ -146,14 +147,16 @@ class World:
 
     def send(self) -> None:
         if ready := sorted(self.dirty - self.sent.keys()):
-            self.dirty.remove(key := self.rng.choice(ready))
+            key = self.rng.choice(ready)
+            self.dirty.remove(key)
             if wanted := self.core.wanted(key):
                 self.sent[key] = *wanted, self.core.annotations(key), set(self.told)
 
     def arrive(self) -> None:
         if not self.sent:
             return
-        seen, ingress, annotations, told = self.sent.pop(key := self.rng.choice(sorted(self.sent)))
+        key = self.rng.choice(sorted(self.sent))
+        seen, ingress, annotations, told = self.sent.pop(key)
         before = self.objects.get(key)
         if before is None or before.metadata.uid != seen.metadata.uid:
             return
@@ -207,7 +210,8 @@ def test_no_address_is_shared_against_the_rules_and_none_moves_without_a_reason(
     first = chosen_seed()
     for seed in range(first, first + (WALKS if given_seed() is None else 1)):
         print(f"VIPRING_SEED={seed}")
-        world = World(rng := random.Random(seed))
+        rng = random.Random(seed)
+        world = World(rng)
         for move in rng.choices(list(MOVES), list(MOVES.values()), k=120):
             getattr(world, move)()
         world.settle()

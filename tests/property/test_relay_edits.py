@@ -114,7 +114,8 @@ def searched(cluster, start):
     found = {start} | set(targets(cluster[start]) if spread else ())
     while hops and (hop := cluster[start].kernel.entries.get((NextHop, (ETH0, VIP.packed)))):
         hops = min(hops, ttl.LARGE_GROUP if hop.large else ttl.SMALL_GROUP) - 1
-        found.add(start := f"n{hop.via[-1]}")
+        start = f"n{hop.via[-1]}"
+        found.add(start)
     return found
 
 
@@ -155,7 +156,8 @@ def test_after_any_edit_a_search_finds_the_nodes_that_have_lost_the_address(coun
 
 def outside_the_group(count):
     """A cluster, its Service with Pods on the four nodes that rank last, and the owner."""
-    cluster = cluster_of(count, spec := Spec(["n1"]))
+    spec = Spec(["n1"])
+    cluster = cluster_of(count, spec)
     owner, *others = cluster["n1"].decider.ranking(VIP).nodes
     spec.hosts = others[-4:]
     apply(cluster, spec)
@@ -165,7 +167,8 @@ def outside_the_group(count):
 @pytest.mark.parametrize("steps", [[4], [1, 4]])
 def test_a_move_that_waits_for_new_endpoints_leaves_a_former_owner_too(steps):
     order = cluster_of(7, Spec(["n1"]))["n1"].decider.ranking(VIP).nodes
-    cluster = cluster_of(7, spec := Spec([order[-1]], "Local"), DATA_PATH_S)
+    spec = Spec([order[-1]], "Local")
+    cluster = cluster_of(7, spec, DATA_PATH_S)
     for count in steps:
         owner = cluster.owner(VIP)
         spec.hosts = [order[-1], *order[:count]]
@@ -197,7 +200,8 @@ def test_a_large_cluster_forgets_the_former_owner_after_an_hour():
 
 @pytest.mark.parametrize("label", ["plain", "routed"])
 def test_a_rollout_leaves_no_former_owner(label):
-    cluster = cluster_of(8, spec := Spec(["n1"], "Local", label))
+    spec = Spec(["n1"], "Local", label)
+    cluster = cluster_of(8, spec)
     new = ["n2", "n3", "n4", "n5"]
     for spec.hosts in ([endpoint("n1", ready=False)], new):
         apply(cluster, spec)

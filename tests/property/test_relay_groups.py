@@ -54,7 +54,7 @@ def test_a_shortlist_always_has_the_group():
             nodes = nodes ^ some(rng.choice([1, 3, 40]))
             assert shortlist.leaving(nodes) == rule.candidates_among(before - nodes), SEED
             uncounted = rng.choice([uncounted, uncounted, frozenset(), some(40)])
-            if rng.random() < 0.5 or not shortlist.loses_only_others(nodes, uncounted):
+            if rng.random() < 0.5 or not shortlist.try_removal(nodes, uncounted):
                 shortlist.update(nodes, uncounted)
             admitted = nodes if rule.nodes is None else nodes & rule.nodes
             present = [node for node in former if node in nodes]
@@ -76,11 +76,12 @@ def test_a_shortlist_foresees_whom_it_lists_and_loses_the_others_cheaply(limited
         surprises = []
         for node in names:
             foreseen = shortlist.would_list(node)
-            shortlist.update(nodes := nodes | {node}, nobody)
+            nodes = nodes | {node}
+            shortlist.update(nodes, nobody)
             surprises += [foreseen] * (foreseen != (node in shortlist.listed))
         # The first node for which there is no room may be foreseen in vain.
         assert surprises in ([], [True]), SEED
-        assert shortlist.loses_only_others(frozenset(shortlist.listed), nobody)
+        assert shortlist.try_removal(frozenset(shortlist.listed), nobody)
 
 
 def test_an_update_returns_about_how_many_hashes_it_has_computed(monkeypatch):
@@ -101,7 +102,8 @@ def test_an_update_returns_about_how_many_hashes_it_has_computed(monkeypatch):
 
 
 def test_a_node_that_returns_to_a_small_cluster_costs_no_hash():
-    nodes, nobody = frozenset(f"n{number}" for number in range(5)), frozenset()
+    nodes = frozenset(f"n{number}" for number in range(5))
+    nobody = frozenset()
     shortlist = Shortlist(GroupRule(str(SEED), SMALL))
     assert shortlist.update(nodes, nobody) == len(nodes)
     for now in (nodes - {"n1", "n2"}, nodes - {"n1"}, nodes):
@@ -115,7 +117,8 @@ def test_a_spare_that_returns_does_not_overtake_a_node_that_came_meanwhile():
     nodes = frozenset()
     newcomer = {ranked[SMALL]}
     for toggled in (set(ranked) - newcomer, ranked[SMALL + 1 :], newcomer, [ranked[SMALL + 1]], ranked[:1]):
-        shortlist.update(nodes := nodes.symmetric_difference(toggled), frozenset())
+        nodes = nodes.symmetric_difference(toggled)
+        shortlist.update(nodes, frozenset())
     assert shortlist.group() == ranked[1 : SMALL + 1], SEED
 
 

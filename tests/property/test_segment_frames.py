@@ -9,7 +9,8 @@ from announcer.layer2.wire.frame import Said
 from announcer.layer2.wire.signed import Kind, Signer, name_hash
 from tests.unit.announcer.bench import ASKER, HOME, OTHER, VIP, owner
 
-MEMBER, PLAIN = bytes([198, 18, 0, 12]), bytes([198, 18, 0, 13])
+MEMBER = bytes([198, 18, 0, 12])
+PLAIN = bytes([198, 18, 0, 13])
 MACS = (ASKER, HOME.mac, b"\x02" * 6, b"\x04" * 6, arp.BROADCAST)
 ADDRESSES = (VIP, OTHER, MEMBER, PLAIN, bytes(4), echo.sender(bytes(8)), bytes([169, 254, 1, 0]))
 FRAMES = st.builds(

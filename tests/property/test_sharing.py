@@ -64,7 +64,8 @@ class SharingWorld(World):
                 assert (key in self.core.pending) == (not held and each.spec.type == "LoadBalancer")
         for one, other in combinations(sorted(self.objects), 2):
             if not set(allocator.addresses_of(one)).isdisjoint(allocator.addresses_of(other)):
-                terms, others = terms_of(self.objects[one]), terms_of(self.objects[other])
+                terms = terms_of(self.objects[one])
+                others = terms_of(self.objects[other])
                 assert terms.may_share(others)
                 assert terms.ports.isdisjoint(others.ports)
                 SharingWorld.shared += 1

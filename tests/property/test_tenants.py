@@ -45,7 +45,9 @@ class Cluster:
         self.restart()
 
     def restart(self):
-        self.core, self.own, self.held = Reconciler(), OwnSlices(NODES), {}
+        self.core = Reconciler()
+        self.own = OwnSlices(NODES)
+        self.held = {}
         self.decider = Decider(node="n1", order=Order.CURRENT)
         for name in NODES:
             self.decider.set_node(node(name))
@@ -75,7 +77,8 @@ class Cluster:
 
     def put_slice(self, piece):
         key = piece["metadata"]["uid"]
-        self.slices[key], old = piece, self.held.pop(key, None)
+        self.slices[key] = piece
+        old = self.held.pop(key, None)
         if old is not None:
             self.decider.remove_slice(old)
         if (read := self.own.read(raw(piece))) is not None:

@@ -52,7 +52,8 @@ def _as_path(value: bytes, size: int) -> bool:
     """Whether an AS_PATH has only complete, non-empty segments of known types. An AS number has `size` bytes."""
     position = 0
     while position + 2 <= len(value):
-        kind, numbers = value[position], value[position + 1]
+        kind = value[position]
+        numbers = value[position + 1]
         if not 1 <= kind <= 4 or numbers == 0:
             return False
         position += 2 + numbers * size

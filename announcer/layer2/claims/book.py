@@ -290,7 +290,8 @@ class ClaimBook:
             self._machine.end(address, claim, Reason.TAKEN_OVER)
         elif claim.state in ANSWERING and now - claim.contested >= OFFER_S / 2:
             # Both nodes answer for the address, as after a partition. Announce it again, so that the other one stops.
-            claim.contested = claim.taken = now
+            claim.contested = now
+            claim.taken = now
             self._machine.outputs.append(Reannounce(address))
 
     def offered_elsewhere(self, interface: int, address: bytes, name: bytes, now: float) -> None:

@@ -133,7 +133,7 @@ class HealProbes:
         if name not in self._died and name not in self._lost and len(self._started) < MAX_LEFT:
             self._started.setdefault(name, now)
 
-    def back(self, names: Collection[bytes], now: float) -> bool:
+    def handle_joins(self, names: Collection[bytes], now: float) -> bool:
         """Stop probing members that have joined the ring, and return whether a partition may have healed.
 
         A join suggests a healed partition unless the member recently left gracefully or has just started. The caller

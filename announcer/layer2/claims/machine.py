@@ -214,9 +214,12 @@ class ClaimMachine:
             self.start_probing(address, self.claims[address], now, Reason.WANTED)
 
     def _step(self, address: bytes, claim: Claim, now: float) -> None:
-        if claim.successor and self._successor_is_unheard(address, claim, now):
-            self.end(address, claim, Reason.SUCCESSOR_UNHEARD)
-            return
+        if claim.successor:
+            self._extend_handover(address, claim)
+            told = claim.state is State.HANDING_OVER and claim.release_at is not None
+            if not told and now >= claim.give_up_at:
+                self.end(address, claim, Reason.SUCCESSOR_UNHEARD)
+                return
         match claim.state:
             case State.ASKING if claim.reason is Reason.LINK_DOWN:
                 self.start_probing(address, claim, now, Reason.WANTED)
@@ -240,19 +243,16 @@ class ClaimMachine:
             case _:
                 pass
 
-    def _successor_is_unheard(self, address: bytes, claim: Claim, now: float) -> bool:
-        """Whether the handover has timed out, because the successor shows no sign of life on the address's segment.
+    def _extend_handover(self, address: bytes, claim: Claim) -> None:
+        """Postpone the handover's timeout if the successor has advertised its presence on the address's segment.
 
-        The deadline is postponed whenever the successor advertises its presence there. It is then reachable and has
-        merely not elected itself yet, so giving up would leave the address unanswered.
+        It is then reachable and has merely not elected itself yet, so giving up would leave the address unanswered.
         """
         hellos = [(index, member.heard) for index, member in self._neighbours.members.find(claim.successor)]
         # Signs of life from unidentified speakers postpone the timeout too, because the successor may be among them.
         for index, heard in (*hellos, *self.unknown_hellos.items()):
             if index in self._neighbours.selection.home(address):
                 claim.give_up_at = max(claim.give_up_at, heard + UNHEARD_S)
-        told = claim.state is State.HANDING_OVER and claim.release_at is not None
-        return not told and now >= claim.give_up_at
 
     def _offer(self, address: bytes, claim: Claim) -> None:
         """Ask the successor to take the address over. If any member may (ANYONE), probe whether one already has."""

@@ -330,7 +330,8 @@ class DeferredNdpResponder(Responder):
             return
         arguments = [str(os.getpid()), *(DEFAULT_EXCLUDE if self._exclude is None else self._exclude)]
         try:
-            self.pid = self._child.pid = spawn_on(self._theirs, "announcer.layer2.process", arguments)
+            self.pid = spawn_on(self._theirs, "announcer.layer2.process", arguments)
+            self._child.pid = self.pid
         except OSError as error:
             raise ResponderError(f"the responder process cannot be started: {error}") from None
         self._theirs.close()

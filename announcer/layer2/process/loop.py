@@ -183,8 +183,10 @@ class _Loop:
             commands = self._channel.read()
         except EOFError:
             return False  # `_read_commands` will get the EOF again, and end the loop.
-        if len(commands) == 1 and self._core.renew_quietly(commands[0], now):
-            return True
+        if len(commands) == 1:
+            renewed = self._core.renew_quietly(commands[0], now)
+            if renewed:
+                return True
         for command in commands:
             self._core.receive_command(command, now=now)
         return False
@@ -209,8 +211,11 @@ class _Loop:
 
     def _send_events(self) -> None:
         # Fetch new events only after all earlier ones were sent to the speaker.
-        if self._channel.flush() and (events := self._core.take_outputs()):
-            self._channel.send(*fit(events))
+        all_sent = self._channel.flush()
+        if all_sent:
+            events = self._core.take_outputs()
+            if events:
+                self._channel.send(*fit(events))
         self._poll.modify(self._channel, select.POLLOUT if self._channel.congested else select.POLLIN)
 
     def _read_routes(self, now: float) -> None:
@@ -269,7 +274,9 @@ class _Loop:
             if index not in wanted or not opened.getsockname()[0]:
                 self._close_socket(index)
         for index, view in wanted.items():
-            if index not in self._sockets and not self._open_socket(view):
+            if index in self._sockets:
+                continue
+            if not self._open_socket(view):
                 self._retry_at = now + _RETRY_S
         self._core.set_gateways(read_gateways(wanted.values(), self._version), now=now)
         used = [view for view in wanted.values() if view.index in self._sockets]

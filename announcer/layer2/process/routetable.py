@@ -51,7 +51,8 @@ class RouteCache:
     def read(self, table: LinkTable, version: int) -> list[Route] | None:
         """Return the kernel's unicast routes, from the cache unless the interfaces have changed."""
         if (interfaces := (table.views(), table.down_views())) != self._interfaces:
-            self._interfaces, self._routes = interfaces, read_routes(version)
+            self._interfaces = interfaces
+            self._routes = read_routes(version)
         return self._routes
 
 

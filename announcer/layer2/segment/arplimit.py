@@ -90,7 +90,8 @@ class ArpLimit:
         self._now = -inf
         self._owed = 0
         """How many announcements may be sent at once even if the limit is reached (see `owe_announcements`)."""
-        self._claims_wait_since = self._claims_wait_until = -inf
+        self._claims_wait_since = -inf
+        self._claims_wait_until = -inf
 
     def set_interfaces(self, interfaces: Mapping[int, InterfaceView], now: float) -> None:
         """Set the interfaces in use.

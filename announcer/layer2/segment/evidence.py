@@ -78,14 +78,16 @@ class MemberProbes:
         if not places or len(self._open) >= MAX_OPEN:
             self._results.append(Evidence(name, Answer.NO_WIRE, proven=False))
             return
-        if self._sender.limit.frames_per_s and not self._fits_limit(name, now, alive=alive):
-            return
+        if self._sender.limit.frames_per_s:
+            admitted = self._admit_probe(name, now, alive=alive)
+            if not admitted:
+                return
         self._sender.limit.reserve((index for index, _ in places), PROBES_PER_WINDOW - 1)
         self._open[name] = _Window(now, address, self._entropy(NONCE_BYTES))
         self.handle_timer(now)
 
-    def _fits_limit(self, name: bytes, now: float, *, alive: bool) -> bool:
-        """Whether the ARP limit allows probing a member now. If so, the probe is recorded as sent.
+    def _admit_probe(self, name: bytes, now: float, *, alive: bool) -> bool:
+        """Record a probe of a member as sent if the ARP limit allows it now, and return whether it does.
 
         Each probe costs the member two frames, because its kernel replies too. So a member is probed at most once a
         second, and a live one only after it has missed two heartbeats in a row.
@@ -116,7 +118,8 @@ class MemberProbes:
     def restart(self, now: float) -> None:
         """Restart all unfinished liveness probes, because this process has stalled and may have missed replies."""
         for window in self._open.values():
-            window.started = window.due = now
+            window.started = now
+            window.due = now
             window.asked = 0
 
     def next_deadline(self) -> float | None:

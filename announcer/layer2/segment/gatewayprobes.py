@@ -78,7 +78,7 @@ class GatewayProbes:
         self.probed: list[bytes] = []
         self.loss = GatewayLoss()
 
-    def next_target(self, now: float) -> bytes | None:
+    def take_next_target(self, now: float) -> bytes | None:
         """Return the destination MAC for the next gateway probe, or BROADCAST if the MAC is unknown or may be stale.
 
         None means that no probe should be sent, because a recent broadcast probe is still unanswered.
@@ -103,7 +103,7 @@ class GatewayProbes:
         self.loss.sent()
         return self.probed[0]
 
-    def extra_target(self, now: float) -> bytes | None:
+    def take_extra_target(self, now: float) -> bytes | None:
         """Return the MAC for an extra probe of a gateway that has stopped replying, or None if no such probe is due."""
         long_s, seldom_s = GATEWAY_SELDOM_S
         silence = now - self.silent

@@ -124,7 +124,10 @@ class LinkCheck:
         check.misses = check.misses + 1 if check.enough and not answered else 0
         if answered:
             answers = self._witnesses.gateway_answers(index)
-            (self._gateways.add if answers else self._gateways.discard)(index)
+            if answers:
+                self._gateways.add(index)
+            else:
+                self._gateways.discard(index)
         known = self._members.members_on(index) + (index in self._gateways)
         enough = known >= SEVERAL or self._witnesses.never_received(index)
         if check.lost and (answered or not enough):

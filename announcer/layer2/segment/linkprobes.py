@@ -142,7 +142,8 @@ class LinkProbes:
 
     def heard_repeated_hello(self, interface: int, now: float) -> None:
         """Record that the interface can receive: a copy of a member's already verified periodic broadcast arrived."""
-        self._noticed[interface] = self._proved[interface] = now
+        self._noticed[interface] = now
+        self._proved[interface] = now
 
     # Queries about a link
 
@@ -270,7 +271,10 @@ class LinkProbes:
         if len(names) >= MANY and (signer := self._sender.signer) is not None:
             position = (bisect_right(names, signer.hash) + position % ROUTINE_TARGETS) % len(names)
         self._probe_member(interface, self._members.on(interface)[names[position]], nonce)
-        if gateway is not None and (to := gateway.extra_target(now)) is not None:
+        if gateway is None:
+            return
+        to = gateway.take_extra_target(now)
+        if to is not None:
             self._sender.probe_host(interface, gateway.address, to)
 
     def probe_gateway(self, interface: int, now: float) -> None:
@@ -282,7 +286,7 @@ class LinkProbes:
         gateway = self._gateways.get(interface)
         if gateway is None:
             return
-        to = gateway.next_target(now)
+        to = gateway.take_next_target(now)
         if to is not None:
             self._sender.probe_host(interface, gateway.address, to)
 

@@ -23,8 +23,10 @@ class Querier:
     def __init__(self) -> None:
         self.v1_until = -inf
         self._queried: set[bytes] = set()
-        self._general_at = self._specific_at = inf
-        self._general_from = self._specific_from = -inf
+        self._general_at = inf
+        self._specific_at = inf
+        self._general_from = -inf
+        self._specific_from = -inf
 
     @property
     def due_at(self) -> float:

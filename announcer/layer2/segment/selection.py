@@ -50,7 +50,8 @@ class InterfaceSelection:
         for view in down:
             if view.name not in self._prefixes and len(self._prefixes) < MAX_INTERFACES:
                 self._remember(view, returned=True)
-        if learnt := len(self._prefixes) > before:
+        learnt = len(self._prefixes) > before
+        if learnt:
             self._forget_homes()
         return learnt
 

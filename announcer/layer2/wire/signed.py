@@ -196,8 +196,11 @@ class Signer:
         # Avoid `_replace`: thousands of calls leave memory in the interpreter that is never released.
         return self._with_trailer(frame, Trailer(kind, flags, self.hash, place, proof))
 
-    def verifies(self, frame: Said, trailer: Trailer, nonce: bytes = NO_NONCE) -> bool:
-        """Whether another member signed the frame with this nonce. This node's own reflected frames do not count."""
+    def verify(self, frame: Said, trailer: Trailer, nonce: bytes = NO_NONCE) -> bool:
+        """Return whether another member signed the frame with this nonce, and if so, remember which key it used.
+
+        This node's own reflected frames do not count.
+        """
         if trailer.name == self.hash:
             return False
         for key in self._keys:

@@ -64,7 +64,8 @@ def run_script(script: str) -> None:
     reader, writer = os.pipe()
     with open(reader, "rb") as errors:
         try:
-            if not (pid := _fork()):
+            pid = _fork()
+            if not pid:
                 status = 1
                 try:
                     os.dup2(writer, 2)

@@ -42,7 +42,8 @@ class OtherProxies:
             return Reason.CALICO
         if _has_antrea(kernel, version):
             return Reason.ANTREA
-        return Reason.CILIUM if self._has_cilium(now) else None
+        has_cilium = self._detect_cilium(now)
+        return Reason.CILIUM if has_cilium else None
 
     @property
     def hint(self) -> str:
@@ -57,7 +58,7 @@ class OtherProxies:
         """The time until which the result of `find` stays valid, unless the node's rules or interfaces change."""
         return math.inf if self._cilium_host is None else self._read_at
 
-    def _has_cilium(self, now: float) -> bool:
+    def _detect_cilium(self, now: float) -> bool:
         # Require Cilium's interface too: /proc/kallsyms also lists the programs of a Cilium in another network
         # namespace.
         if (index := index_of(CILIUM)) != self._cilium_host:

@@ -217,7 +217,8 @@ class Resetter:
                 continue
             version = next(iter(self._waiting)).version
             batch = [each for each in itertools.islice(self._waiting, BATCH) if each.version == version]
-            self._under_way.update({connection: self._waiting.pop(connection) for connection in batch})
+            for connection in batch:
+                self._under_way[connection] = self._waiting.pop(connection)
             self.jobs.start(self._reset(version, batch))
             yield None
 

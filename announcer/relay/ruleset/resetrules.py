@@ -28,7 +28,8 @@ It must outlast all retries of the TCP probe that provokes the client's ACK, whi
 CHAIN: Final = "reset_listed"
 
 _ACKNOWLEDGED: Final = int.from_bytes(b"vipr")
-_WINDOW, _TRACKED_WINDOW = int.from_bytes(b"in"), int.from_bytes(b"ct")
+_WINDOW = int.from_bytes(b"in")
+_TRACKED_WINDOW = int.from_bytes(b"ct")
 UNTRACK: Final = f"tcp ackseq & 0x7fffffff == {_ACKNOWLEDGED:#x} tcp window {_WINDOW:#x} notrack"
 """The rule that exempts our keepalive probes from conntrack, which would mark them invalid or apply NAT.
 

@@ -126,14 +126,16 @@ def _timers(spec: specs.PeerSpec, written: Container[str]) -> tuple[int, int | N
 
     `written` names the fields present in the spec, because an empty duration is an error and an absent one is not.
     """
-    exact_hold, exact_keepalive = exact_duration(spec.hold_time), exact_duration(spec.keepalive_time)
+    exact_hold = exact_duration(spec.hold_time)
+    exact_keepalive = exact_duration(spec.keepalive_time)
     if "holdTime" in written and (exact_hold is None or not (exact_hold < 1 or 3 <= exact_hold <= 65535)):
         raise ConfigError(f"spec.holdTime: {specs.HOLD_TIME}")
     if "keepaliveTime" in written and (exact_keepalive is None or 3 * exact_keepalive > 65535):
         raise ConfigError(f"spec.keepaliveTime: {specs.KEEPALIVE_TIME}")
     if exact_hold is not None and exact_keepalive is not None and exact_keepalive > exact_hold:
         raise ConfigError(f"spec: {specs.KEEPALIVE_ABOVE}")
-    hold, keepalive = duration(spec.hold_time), duration(spec.keepalive_time)
+    hold = duration(spec.hold_time)
+    keepalive = duration(spec.keepalive_time)
     # Two zero timers mean the defaults: MetalLB stored 0s for both if a v1beta1 peer set neither.
     if hold is None or hold == keepalive == 0:
         hold = 3 * keepalive if keepalive else _HOLD_S

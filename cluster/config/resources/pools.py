@@ -57,7 +57,8 @@ def pool_of(resource: Resource, last_good: Pool | None = None) -> WrittenPool:
             raise ConfigError(
                 f"spec.addresses[{number}]: invalid CIDR {quoted(text, only_ascii=True)}: {error}"
             ) from None
-        if (count := count + len(entries[-1])) > MAX_PREFIXES:
+        count += len(entries[-1])
+        if count > MAX_PREFIXES:
             raise ConfigError(f"spec.addresses: all pools together must make at most {MAX_PREFIXES} CIDRs")
     allocation = spec.service_allocation
     pool = Pool(

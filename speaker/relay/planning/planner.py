@@ -571,7 +571,7 @@ class Planner:
                 hop.before_loss = ()
             if spread:
                 awaited |= _among(members.silent, shortlist.leaving(nodes))
-            elif not released and shortlist.loses_only_others(nodes, self._uncounted):
+            elif not released and shortlist.try_removal(nodes, self._uncounted):
                 if hop.successor is None or members.addresses[hop.successor] == hop.via:
                     continue
             elif members.silent:

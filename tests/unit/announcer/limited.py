@@ -14,7 +14,8 @@ from tests.unit.announcer.bench import HOME, VIP, Bench
 LIMIT = 15
 NODE = HOME.addresses[0].packed
 N2 = Signer("n2", [b"key"])
-N2_MAC, N2_ADDRESS = bytes([2, 0, 0, 0, 1, 2]), bytes([198, 18, 0, 12])
+N2_MAC = bytes([2, 0, 0, 0, 1, 2])
+N2_ADDRESS = bytes([198, 18, 0, 12])
 
 
 def request(sender, target, mac=N2_MAC):
@@ -48,7 +49,8 @@ class Limited(Bench):
         for at in (self.now + seconds / 2, self.now + seconds):
             super().step(at - self.now)
             for _, frame in self.core.take_control_frames():
-                self.control.append(said := arp.parse(frame))
+                said = arp.parse(frame)
+                self.control.append(said)
                 if mac := self.kernels.get(said.target_ip):
                     self.say(arp.answer(frame, mac, self.kernels))
             if self.load:

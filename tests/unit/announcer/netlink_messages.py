@@ -7,8 +7,14 @@ from announcer.layer2.segment.interfaces import IFF_BROADCAST, IFF_LOWER_UP, IFF
 
 MAC = bytes.fromhex("020000000001")
 FLAGS = IFF_UP | IFF_BROADCAST | IFF_LOWER_UP
-NEWLINK, DELLINK, NEWADDR, DELADDR = 16, 17, 20, 21
-NAME, MASTER, WIRELESS, HARDWARE = 3, 10, 11, 1
+NEWLINK = 16
+DELLINK = 17
+NEWADDR = 20
+DELADDR = 21
+NAME = 3
+MASTER = 10
+WIRELESS = 11
+HARDWARE = 1
 
 
 def message(kind: int, body: bytes, *, sequence: int = 0, flags: int = 0) -> bytes:

@@ -49,7 +49,8 @@ def test_of_many_that_come_at_once_those_of_a_lower_turn_are_asked_for_and_annou
 def test_who_comes_later_with_a_lower_turn_is_asked_for_before_those_that_still_wait() -> None:
     bench = Bench()
     bench.meet()
-    early, late = many(1, 250), many(2, 10)
+    early = many(1, 250)
+    late = many(2, 10)
     for vip in early:
         bench.book.want(vip, bench.now, known=True)
     bench.book.handle_timer(bench.now)

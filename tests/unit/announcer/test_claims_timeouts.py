@@ -29,7 +29,8 @@ from tests.unit.announcer.claims_bench import (
 
 MARGIN_S = 0.001
 PROBE = trailer(Kind.QUESTION)
-LOWER, HIGHER = trailer(Kind.ANNOUNCEMENT), trailer(Kind.ANNOUNCEMENT, first=True)
+LOWER = trailer(Kind.ANNOUNCEMENT)
+HIGHER = trailer(Kind.ANNOUNCEMENT, first=True)
 
 
 def outputs_after(bench, seconds):

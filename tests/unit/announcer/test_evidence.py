@@ -17,8 +17,10 @@ from announcer.layer2.wire.signed import FLAG_GO, Kind, Signer, name_hash, read
 
 ETH0 = InterfaceView(2, "eth0", bytes.fromhex("020000000001"), (IPv4Interface("198.18.0.11/16"),))
 ETH1 = InterfaceView(3, "eth1", bytes.fromhex("020000000011"), (IPv4Interface("198.19.0.11/24"),))
-N2, N3 = name_hash("n2"), name_hash("n3")
-RING, N3_ADDRESS = bytes([198, 18, 0, 12]), bytes([198, 18, 0, 13])
+N2 = name_hash("n2")
+N3 = name_hash("n3")
+RING = bytes([198, 18, 0, 12])
+N3_ADDRESS = bytes([198, 18, 0, 13])
 
 
 def hello(mac: bytes, address: bytes) -> Said:
@@ -246,7 +248,8 @@ def test_a_flood_of_hellos_does_not_grow_the_table(known: Neighbours) -> None:
 
 
 def test_an_address_is_at_home_where_its_prefix_is_or_was(known: Neighbours) -> None:
-    vip, elsewhere = bytes([198, 18, 1, 0]), bytes([203, 0, 113, 1])
+    vip = bytes([198, 18, 1, 0])
+    elsewhere = bytes([203, 0, 113, 1])
     assert (known.selection.home(vip), known.selection.home(elsewhere)) == ((2,), (2, 3))
     known.set_interfaces({3: ETH1}, 106.0)
     assert (known.selection.home(vip), known.selection.home(elsewhere)) == ((), (3,))
@@ -290,7 +293,8 @@ def test_of_the_kernels_neighbours_only_the_gateways_are_read() -> None:
         "198.18.0.9       0x3         0x6         N0CALL-1     *        ax0\n"
         "198.18.0.8       0x300       0x6              *        tun0\n"
     )
-    gateway, other = bytes([198, 18, 0, 1]), bytes([198, 19, 0, 1])
+    gateway = bytes([198, 18, 0, 1])
+    other = bytes([198, 19, 0, 1])
     assert parse_neighbours(text, {"eth0": gateway, "eth2": other}) == {"eth0": bytes.fromhex("020000000101")}
     assert parse_neighbours("", {"eth0": gateway}) == {}
 

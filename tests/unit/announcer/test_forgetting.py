@@ -10,7 +10,8 @@ from announcer.layer2.wire.signed import Kind, name_hash
 from tests.unit.announcer import healprobes_bench
 from tests.unit.announcer.bench import ASKER, HOME, OTHER, VIP, Bench, owner
 
-N2, N3 = name_hash("n2"), name_hash("n3")
+N2 = name_hash("n2")
+N3 = name_hash("n3")
 
 
 def command(bench, kind, *fields):
@@ -68,4 +69,4 @@ def test_old_leaves_do_not_turn_a_restart_into_a_healed_partition():
     later = bench.now + REBOOTED_S + 1
     bench.reunion.gone([N2], later, left=True)
     bench.reunion.gone([N3], later + 1, left=True)
-    assert not bench.reunion.back([N2, N3], later + 2)
+    assert not bench.reunion.handle_joins([N2, N3], later + 2)

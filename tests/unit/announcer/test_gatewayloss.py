@@ -10,7 +10,8 @@ from announcer.layer2.wire.frame import BROADCAST
 from tests.unit.announcer.bench import HOME
 from tests.unit.announcer.limited import N2, N2_ADDRESS, Limited
 
-GATEWAY, GATEWAY_MAC = bytes([198, 18, 0, 1]), bytes([2, 0, 0, 0, 1, 254])
+GATEWAY = bytes([198, 18, 0, 1])
+GATEWAY_MAC = bytes([2, 0, 0, 0, 1, 254])
 CLEAN = GatewayPath.CLEAN
 LOSSY = GatewayPath.LOSSY
 UNKNOWN = GatewayPath.UNKNOWN
@@ -59,7 +60,7 @@ def test_the_probes_that_verify_a_reply_to_a_broadcast_count_too():
     """Otherwise their losses would be missed, and a reply to one would make up for another lost probe."""
     gateway = GatewayProbes(Gateway(GATEWAY, GATEWAY_MAC))
     for now in (0.0, 1.0):
-        targets = [gateway.next_target(now + later) for later in (0.0, 0.2, 0.4)]
+        targets = [gateway.take_next_target(now + later) for later in (0.0, 0.2, 0.4)]
         assert targets == [GATEWAY_MAC, GATEWAY_MAC, BROADCAST]
         gateway.loss.answered(now + 0.4)
         assert gateway.answered_broadcast(GATEWAY_MAC)

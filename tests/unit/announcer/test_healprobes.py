@@ -51,16 +51,16 @@ def test_who_says_goodbye_and_goes_on_answering_was_not_cut_off(bench: Bench) ->
 
 def test_who_comes_back_after_a_goodbye_was_behind_no_cut(bench: Bench) -> None:
     """Else all would announce everything again for each speaker that is restarted."""
-    assert bench.reunion.back([N2], bench.now), "we may have been cut off from each other"
+    assert bench.reunion.handle_joins([N2], bench.now), "we may have been cut off from each other"
     bench.reunion.gone([N2], bench.now, left=True)
-    assert not bench.reunion.back([N2], bench.now)
+    assert not bench.reunion.handle_joins([N2], bench.now)
     bench.reunion.gone([N2], bench.now)
-    assert bench.reunion.back([N2], bench.now)
+    assert bench.reunion.handle_joins([N2], bench.now)
     bench.reunion.gone([N2], bench.now, left=True)
-    assert bench.reunion.back([N2], bench.now + REBOOTED_S + 1.0), "who knows what was cut meanwhile"
+    assert bench.reunion.handle_joins([N2], bench.now + REBOOTED_S + 1.0), "who knows what was cut meanwhile"
     bench.reunion.gone(NAMES[:2], bench.now, left=True)
     bench.reunion.gone(NAMES[:1], bench.now)
-    assert bench.reunion.back(NAMES[:2], bench.now)
+    assert bench.reunion.handle_joins(NAMES[:2], bench.now)
 
 
 def test_only_who_was_asked_has_a_nonce(bench: Bench) -> None:
@@ -84,7 +84,7 @@ def test_many_are_asked_in_turn(bench: Bench) -> None:
 
 def test_who_is_back_and_who_stayed_away_too_long_is_asked_no_more(bench: Bench) -> None:
     bench.reunion.gone(NAMES[:2], bench.now)
-    bench.reunion.back([N2], bench.now)
+    bench.reunion.handle_joins([N2], bench.now)
     assert bench.rounds(1) == [mac(3)]
     bench.now += KEPT_S + 1.0
     assert bench.rounds(2) == []
@@ -135,7 +135,7 @@ def test_whether_the_join_of_an_unheard_member_shows_a_healed_partition(
         "starts": lambda: probes.started(name, bench.now),
         "dies": lambda: probes.gone([name], bench.now),
         "leaves": lambda: probes.gone([name], bench.now, left=True),
-        "joins": lambda: probes.back([N2, name], bench.now),
+        "joins": lambda: probes.handle_joins([N2, name], bench.now),
         "another starts": lambda: probes.started(N2, bench.now),
         "another dies": lambda: probes.gone([N2], bench.now),
     }
@@ -144,28 +144,28 @@ def test_whether_the_join_of_an_unheard_member_shows_a_healed_partition(
             events[event]()
         else:
             bench.now += event
-    assert probes.back([name], bench.now) == healed
+    assert probes.handle_joins([name], bench.now) == healed
 
 
 def test_a_member_that_left_long_ago_and_is_still_probed_does_not_count_as_new(bench: Bench) -> None:
     bench.reunion.gone([N2], bench.now, left=True)
     bench.now += REBOOTED_S + 1
     bench.reunion.started(N2, bench.now)
-    assert bench.reunion.back([N2], bench.now)
+    assert bench.reunion.handle_joins([N2], bench.now)
 
 
 def test_the_records_of_leaves_starts_and_deaths_are_bounded(bench: Bench) -> None:
     probes = bench.reunion
     names = [number.to_bytes(4, "big") for number in range(MAX_LEFT + 1)]
     probes.gone(names, bench.now, left=True)
-    assert [probes.back([name], bench.now) for name in names[-2:]] == [False, True]
+    assert [probes.handle_joins([name], bench.now) for name in names[-2:]] == [False, True]
     for name in names:
         probes.started(name, bench.now)
-    assert [probes.back([name], bench.now) for name in names[-2:]] == [False, True]
+    assert [probes.handle_joins([name], bench.now) for name in names[-2:]] == [False, True]
     probes.gone(names, bench.now)
     for name in names[:2]:
         probes.started(name, bench.now)
-    assert [probes.back([name], bench.now) for name in names[:2]] == [False, True]
+    assert [probes.handle_joins([name], bench.now) for name in names[:2]] == [False, True]
 
 
 @pytest.mark.parametrize("replies", [0, 2])

@@ -7,9 +7,12 @@ from scapy.layers.l2 import Dot1Q, Ether
 
 from announcer.layer2.wire import icmp
 
-MAC, ASKER = "02:00:00:00:00:01", "02:00:00:00:00:aa"
-VIP, CLIENT = "198.18.1.0", "198.18.0.2"
-VIP6, CLIENT6 = "2001:2::100", "2001:2::2"
+MAC = "02:00:00:00:00:01"
+ASKER = "02:00:00:00:00:aa"
+VIP = "198.18.1.0"
+CLIENT = "198.18.0.2"
+VIP6 = "2001:2::100"
+CLIENT6 = "2001:2::2"
 DATA = b"sixteen bytes..."
 
 
@@ -97,7 +100,8 @@ def test_not_answered(frame):
 
 
 def test_copies_that_passed_routers_have_the_same_origin():
-    first, later = answer(ask(v4(), ECHO)), answer(ask(v4(ttl=61), ECHO, by="02:00:00:00:00:bb"))
+    first = answer(ask(v4(), ECHO))
+    later = answer(ask(v4(ttl=61), ECHO, by="02:00:00:00:00:bb"))
     assert first.origin == later.origin
     assert answer(ask(v4(), ICMP(type=8, id=3, seq=5) / DATA)).origin != first.origin
     assert answer(ask(v6(), ECHO6)).origin == answer(ask(v6(hlim=61), ECHO6)).origin

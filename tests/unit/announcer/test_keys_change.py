@@ -15,7 +15,8 @@ from announcer.layer2.wire.frame import Said
 from announcer.layer2.wire.signed import FLAG_GO, Kind, Signer
 from tests.unit.announcer.bench import HOME, VIP
 
-EARLIER, LATER = b"earlier", b"later"
+EARLIER = b"earlier"
+LATER = b"later"
 STEP_S = 0.01
 
 
@@ -60,7 +61,8 @@ class Member:
 
 def test_it_gets_its_addresses_as_soon_as_the_other_has_the_later_key() -> None:
     now = 0.0
-    owner, starts = Member(2, EARLIER), Member(1, LATER)
+    owner = Member(2, EARLIER)
+    starts = Member(1, LATER)
     silent_s = 0.0
     taken: list[float] = []
 
@@ -114,18 +116,19 @@ def test_each_of_three_keys_is_heard_in_the_rounds_of_one_announcement() -> None
             if trailer is not None and trailer.kind is Kind.ANNOUNCEMENT and isinstance(heard, Said):
                 trailers.append((heard, trailer))
     for key in keys:
-        assert any(Signer("n1", [key]).verifies(*said) for said in trailers)
+        assert any(Signer("n1", [key]).verify(*said) for said in trailers)
 
 
 def test_who_was_heard_with_the_later_key_is_answered_in_it() -> None:
-    both, later = Signer("n2", [EARLIER, LATER]), Signer("n1", [LATER])
+    both = Signer("n2", [EARLIER, LATER])
+    later = Signer("n1", [LATER])
     earlier = Signer("n3", [EARLIER])
     frame = Said(b"\xff" * 6, HOME.mac, 2, HOME.mac, VIP, bytes(6), VIP)
 
     def understood(by: Signer, data: bytes) -> bool:
         trailer = signed.read(arp.trailer(data))
         assert trailer is not None
-        return by.verifies(frame, trailer)
+        return by.verify(frame, trailer)
 
     assert understood(earlier, both.sign(frame, Kind.OFFER, to=later.hash))
     assert understood(both, later.sign(frame, Kind.HELLO, flags=FLAG_GO))
@@ -140,7 +143,8 @@ def test_who_was_heard_with_the_later_key_is_answered_in_it() -> None:
 
 
 def test_what_goes_to_everybody_is_signed_once_where_all_were_heard_with_our_first_key() -> None:
-    first, second = b"32 bytes", b"16 bytes"
+    first = b"32 bytes"
+    second = b"16 bytes"
     ours = Signer("n1", [first, second])
     frame = Said(b"\xff" * 6, HOME.mac, 1, HOME.mac, VIP, bytes(6), VIP)
     peers = {name: Signer(name, keys) for name, keys in (("n2", [first, second]), ("n3", [first]))}
@@ -150,12 +154,12 @@ def test_what_goes_to_everybody_is_signed_once_where_all_were_heard_with_our_fir
         data = peer.sign(frame, Kind.HELLO)
         trailer = signed.read(arp.trailer(data))
         assert trailer is not None
-        assert ours.verifies(frame, trailer)
+        assert ours.verify(frame, trailer)
 
     def understood(by: Signer, data: bytes) -> bool:
         trailer = signed.read(arp.trailer(data))
         assert trailer is not None
-        return by.verifies(frame, trailer)
+        return by.verify(frame, trailer)
 
     for peer in peers.values():
         meet(peer)
@@ -187,7 +191,8 @@ def test_a_hello_costs_a_second_frame_only_while_somebody_may_need_it() -> None:
 
 def test_members_that_hold_both_keys_end_up_with_the_first_one_and_one_frame() -> None:
     keys = b"32 bytes", b"16 bytes"
-    one, other = Member(1, *keys), Member(2, *keys)
+    one = Member(1, *keys)
+    other = Member(2, *keys)
     for member, peer in ((one, other), (other, one)):
         member.core.receive_command(Members(0, 0.0, True, (peer.signer.hash,)), now=0.0)
     one.core.receive_command(Add(0, 0.0, (VIP,)), now=0.0)
@@ -212,6 +217,6 @@ def test_members_that_hold_both_keys_end_up_with_the_first_one_and_one_frame() -
     assert len(signs) > 20, "they ask each other where they are"
     first = Signer("n3", keys[:1])
     answers = [
-        frame for _, frame, trailer in signs if trailer.kind is Kind.HELLO and first.verifies(frame, trailer)
+        frame for _, frame, trailer in signs if trailer.kind is Kind.HELLO and first.verify(frame, trailer)
     ]
     assert len(answers) == len(hellos), "in the first key"

@@ -34,7 +34,8 @@ class Bench:
         self.returned: list[float] = []
         """When the gateway was heard after a silence."""
         for number in members:
-            mac, address = bytes([2, 0, 0, 0, 0, number]), bytes([198, 18, 0, 10 + number])
+            mac = bytes([2, 0, 0, 0, 0, number])
+            address = bytes([198, 18, 0, 10 + number])
             hello = Said(arp.BROADCAST, mac, arp.REQUEST, mac, address, bytes(6), address)
             self.neighbours.link_probes.notice(2, hello, self.now)
             self.neighbours.hellos.receive(2, name_hash(f"n{number}"), hello, welcome=False, now=self.now)
@@ -290,7 +291,8 @@ def test_what_a_cache_answers_finds_no_lost_link_again() -> None:
     bench = Bench(2, 3, gateway=True)
     bench.run(5.0)
     bench.answering = set()
-    n2, vip = bytes([2, 0, 0, 0, 0, 2]), bytes([198, 18, 1, 0])
+    n2 = bytes([2, 0, 0, 0, 0, 2])
+    vip = bytes([198, 18, 1, 0])
     for _ in range(500):
         bench.run(STEP_S)
         bench.neighbours.link_probes.hear(
@@ -337,7 +339,8 @@ def test_hellos_of_others_do_not_prove_that_we_are_heard() -> None:
     bench.answering.clear()
     for _ in range(20):
         bench.run(0.5)
-        mac, address = bytes([2, 0, 0, 0, 0, 2]), bytes([198, 18, 0, 12])
+        mac = bytes([2, 0, 0, 0, 0, 2])
+        address = bytes([198, 18, 0, 12])
         hello = Said(arp.BROADCAST, mac, arp.REQUEST, mac, address, bytes(6), address)
         bench.neighbours.hellos.receive(2, name_hash("n2"), hello, welcome=False, now=bench.now)
         bench.neighbours.link_probes.hear(2, hello._replace(operation=REPLY), bench.now)

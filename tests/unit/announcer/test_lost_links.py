@@ -27,7 +27,8 @@ SEGMENT = (IPv4Network("198.18.0.0/16"),)
 
 def greet(bench: Bench, interface: InterfaceView, number: int) -> None:
     """A member says hello on an interface."""
-    mac, address = bytes([2, 0, 0, 0, 1, number]), bytes([198, 18, 0, 10 + number])
+    mac = bytes([2, 0, 0, 0, 1, number])
+    address = bytes([198, 18, 0, 10 + number])
     hello = Said(arp.BROADCAST, mac, arp.REQUEST, mac, address, bytes(6), address)
     signed = Signer(f"n{number}", [b"key"]).sign(hello, Kind.HELLO)
     assert bench.core.receive_frame(interface.index, signed, now=bench.now) is None
@@ -287,7 +288,8 @@ def test_clients_of_a_port_that_goes_are_called_to_the_other() -> None:
 def test_a_member_with_two_ports_is_probed_at_the_one_of_the_ring() -> None:
     bench = among(HOME, heard_on=[HOME])
     signer = Signer("n2", [b"key"])
-    wifi, address = bytes([2, 0, 0, 0, 9, 2]), bytes([198, 18, 2, 12])
+    wifi = bytes([2, 0, 0, 0, 9, 2])
+    address = bytes([198, 18, 2, 12])
     hello = Said(arp.BROADCAST, wifi, arp.REQUEST, wifi, address, bytes(6), address)
     bench.core.receive_frame(HOME.index, signer.sign(hello, Kind.HELLO), now=bench.now)
     bench.core.take_control_frames()

@@ -204,7 +204,8 @@ def test_a_repeated_hello_is_verified_again_only_after_a_change(monkeypatch, cha
 
 
 def lines_run(action: Callable[[], object]) -> int:
-    count, before = 0, sys.gettrace()
+    count = 0
+    before = sys.gettrace()
 
     def trace(*_):
         nonlocal count

@@ -20,13 +20,17 @@ from announcer.layer2.wire import mld, ndp
 from announcer.layer2.wire.frame import BROADCAST, REPLY, REQUEST, DropReason, Said, directed, gratuitous
 from announcer.layer2.wire.signed import Kind, Signer, read
 
-MAC, ASKER = bytes.fromhex("020000000001"), bytes.fromhex("0200000000aa")
+MAC = bytes.fromhex("020000000001")
+ASKER = bytes.fromhex("0200000000aa")
 VIP = bytes.fromhex("20010002000000010000000000010001")
 HOST = bytes.fromhex("20010002000000010000000000000002")
 OWN = bytes.fromhex("fe800000000000000000000000000001")
-VIP_TEXT, HOST_TEXT = "2001:2:0:1::1:1", "2001:2:0:1::2"
-GROUP, GROUP_MAC = "ff02::1:ff01:1", "33:33:ff:01:00:01"
-MAC_TEXT, ASKER_TEXT = MAC.hex(":"), ASKER.hex(":")
+VIP_TEXT = "2001:2:0:1::1:1"
+HOST_TEXT = "2001:2:0:1::2"
+GROUP = "ff02::1:ff01:1"
+GROUP_MAC = "33:33:ff:01:00:01"
+MAC_TEXT = MAC.hex(":")
+ASKER_TEXT = ASKER.hex(":")
 
 
 def asked(*, source: str = HOST_TEXT, target: str = VIP_TEXT, to: str = GROUP_MAC, hops: int = 255) -> Ether:
@@ -104,7 +108,8 @@ SAID = {
 @pytest.mark.parametrize("signed", [True, False], ids=["signed", "plain"])
 @pytest.mark.parametrize("said", SAID.values(), ids=SAID)
 def test_what_is_written_is_read(said: Said, signed: bool) -> None:
-    signer, other = Signer("n1", [b"key"], ndp), Signer("n2", [b"key"], ndp)
+    signer = Signer("n1", [b"key"], ndp)
+    other = Signer("n2", [b"key"], ndp)
     frame = signer.sign(said, Kind.ANNOUNCEMENT) if signed else ndp.encode(said)
     heard = ndp.parse(frame)
     assert isinstance(heard, Said)
@@ -116,7 +121,7 @@ def test_what_is_written_is_read(said: Said, signed: bool) -> None:
     trailer = read(ndp.trailer(frame))
     assert (trailer is not None) is signed
     if trailer is not None:
-        assert other.verifies(heard, trailer)
+        assert other.verify(heard, trailer)
 
 
 def test_a_switch_is_told_of_each_group_once() -> None:

@@ -63,7 +63,8 @@ def test_name_that_is_no_text_is_kept_readable() -> None:
 
 
 def test_addresses() -> None:
-    local, far = attribute(2, bytes([198, 18, 0, 11])), attribute(1, bytes([198, 18, 0, 1]))
+    local = attribute(2, bytes([198, 18, 0, 11]))
+    far = attribute(1, bytes([198, 18, 0, 1]))
     assert list(parse(address(far, local))) == [AddressSet(2, ip_interface("198.18.0.11/16"))]
     assert list(parse(address(far))) == [AddressSet(2, ip_interface("198.18.0.1/16"))]
     assert list(parse(address(local, kind=DELADDR))) == [AddressGone(2, ip_interface("198.18.0.11/16"))]

@@ -16,7 +16,8 @@ from announcer.layer2.process.protocol import COMMANDS, split
 from announcer.layer2.responder import LEASE_S, ResponderCore
 from announcer.layer2.segment.interfaces import InterfaceView
 
-MAC, ASKER = "02:00:00:00:00:01", "02:00:00:00:00:aa"
+MAC = "02:00:00:00:00:01"
+ASKER = "02:00:00:00:00:aa"
 VIP, OTHER, VIP6 = (ip_address(text).packed for text in ("198.18.1.0", "198.18.2.0", "2001:2::100"))
 NETWORKS = [ip_network("198.18.1.0/28"), ip_network("2001:2::100/120"), ip_network("198.18.3.0/24")]
 

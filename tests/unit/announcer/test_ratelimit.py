@@ -6,7 +6,8 @@ from announcer.layer2.ratelimit import RateLimiter
 from speaker.layer2.conflicts import FOREIGN_AGAIN_S as AGAIN_S
 from speaker.layer2.conflicts import MAX_FOREIGN_REPORTED as MAX_TOLD
 
-ONE, TWO = bytes.fromhex("0200000000aa"), bytes.fromhex("0200000000ab")
+ONE = bytes.fromhex("0200000000aa")
+TWO = bytes.fromhex("0200000000ab")
 
 
 def made() -> RateLimiter[bytes]:

@@ -59,7 +59,8 @@ def test_the_one_heard_of_longest_ago_makes_room(known: Requesters) -> None:
 
 
 def test_the_address_known_for_longest_makes_room(known: Requesters) -> None:
-    second, latest = bytes([128, 0, 0, 0]), bytes([198, 18, 1, 1])
+    second = bytes([128, 0, 0, 0])
+    latest = bytes([198, 18, 1, 1])
     for number in range(MAX_SHARED - 1):
         known.share((2**31 + number).to_bytes(4, "big"))
     known.share(second)

@@ -21,7 +21,8 @@ def program(*args, image="vipring"):
 
 def test_every_form_and_repetition_is_read_as_the_speaker_reads_it():
     ignore = forms("ignore-exclude-lb", "true", "false", "always")
-    cordon, order = forms("cordon-is-maintenance", "true", "false"), forms("order", "v0.9", alone=False)
+    cordon = forms("cordon-is-maintenance", "true", "false")
+    order = forms("order", "v0.9", alone=False)
     for parts in itertools.product(ignore[:4], cordon, ignore, order):
         words = [word for part in parts for word in part]
         options = parse_speaker(words, {"METALLB_NODE_NAME": "n1"})

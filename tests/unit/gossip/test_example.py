@@ -14,7 +14,8 @@ def blocks(language: str) -> list[str]:
 
 
 def test_the_example_prints_what_the_page_says() -> None:
-    (program,), (printed,) = blocks("python"), blocks("text")
+    (program,) = blocks("python")
+    (printed,) = blocks("text")
     ran = subprocess.run(
         [sys.executable, "-W", "error", "-c", program],
         cwd=PAGE.parents[1],

@@ -23,7 +23,8 @@ from gossip.wire.stream import encode_push_pull, frame
 from tests.unit.gossip.helpers import PORT, Bench, alive, entropy, of, state
 from tests.unit.gossip.loopback import FAST, knows
 
-LONG, SHORT = derive_key(b"secret", 32), derive_key(b"secret", 16)
+LONG = derive_key(b"secret", 32)
+SHORT = derive_key(b"secret", 16)
 BOTH = Keyring([LONG], incoming=[SHORT])
 HASHED = hashed_key(b"secret")
 ALL = Keyring([LONG], incoming=[SHORT, HASHED])

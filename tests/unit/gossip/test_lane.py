@@ -249,7 +249,8 @@ def test_an_answer_to_an_ordinary_probe_ends_a_doubt() -> None:
         deadline = made.node.next_deadline()
         assert deadline is not None
         assert deadline < end
-        made.now, probes = deadline, made.node.counters.probes
+        made.now = deadline
+        probes = made.node.counters.probes
         made.node.handle_timer(made.now)
         taken = made.node.take_outputs()
         misses += [output.misses for output in of(MemberDoubtful, taken) if output.view.name == "a"]

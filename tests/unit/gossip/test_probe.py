@@ -438,7 +438,8 @@ def test_a_large_ring_probes_partners_suspects_and_rarely_anybody_else():
     names = [*"bcd", *(f"n{number}" for number in range(2 * SMALL_RING))]
     joins = (alive(name, number, 2, META) for number, name in enumerate(names, 10))
     table = Table(*joins, fast_lane=FAST.fast_lane, disable_tcp_pings=True)
-    *_, suspect = ranked = table.ring.partners.names(len(names))
+    ranked = table.ring.partners.names(len(names))
+    *_, suspect = ranked
     table.apply(Suspect(2, suspect, "b"))
     prober = prober_of(table)
     probed = []
@@ -452,7 +453,8 @@ def test_a_large_ring_probes_partners_suspects_and_rarely_anybody_else():
 
 
 def test_an_ack_after_the_indirect_pings_is_not_taken_for_a_direct_one():
-    prober = prober_of(table := Table(disable_tcp_pings=True))
+    table = Table(disable_tcp_pings=True)
+    prober = prober_of(table)
     prober.tick(table.now, table.now)
     assert prober.direct
     prober.direct_timeout(table.now)

@@ -24,7 +24,7 @@ def ticks(rhythms: list[Rhythm], starts: list[float], seconds: float, travel_s: 
         who = dues.index(min(dues))
         if pings and pings[0][0] <= now:
             now, who = heapq.heappop(pings)
-            if rhythms[who].met(now) is None:
+            if rhythms[who].align_with_ping(now) is None:
                 continue
         dues[who] = rhythms[who].ticked(now)
         told[who].append(now)
@@ -56,7 +56,7 @@ def test_no_ping_makes_a_member_hurry_or_fall_asleep() -> None:
             nearest = rng.choice((0.01, 0.3, 0.5, 0.8))
             early = None
             for _ in range(rng.randrange(20)):
-                early = rhythm.met(due - PACE_S * nearest * rng.random())
+                early = rhythm.align_with_ping(due - PACE_S * nearest * rng.random())
             now = due if early is None else due - 0.05 * PACE_S
             after = rhythm.ticked(now)
             if last > 0.0:
@@ -69,9 +69,9 @@ def test_no_ping_makes_a_member_hurry_or_fall_asleep() -> None:
 def test_a_tick_is_done_early_only_when_it_is_near() -> None:
     rhythm = Rhythm(PACE_S, random.Random(1))
     due = rhythm.ticked(rhythm.begin(0.0))
-    assert rhythm.met(due - 0.06 * PACE_S) is None
-    assert rhythm.met(due - 0.04 * PACE_S) == due
-    assert rhythm.met(due) is None, "that is for the timer, which sees by how much it is late"
+    assert rhythm.align_with_ping(due - 0.06 * PACE_S) is None
+    assert rhythm.align_with_ping(due - 0.04 * PACE_S) == due
+    assert rhythm.align_with_ping(due) is None, "that is for the timer, which sees by how much it is late"
 
 
 def test_after_a_late_tick_the_next_is_no_later_than_it_would_have_been() -> None:
@@ -124,9 +124,10 @@ def test_a_rest_ends_at_the_next_heartbeat(woken_at, skipped):
 )
 def test_a_ping_pulls_the_nearest_heartbeat_towards_itself(rest, pinged_at, off):
     rhythm = Rhythm(PACE_S, random.Random(1))
-    rhythm.ticked(began := rhythm.begin(5.0))
+    began = rhythm.begin(5.0)
+    rhythm.ticked(began)
     due = rhythm.rest(rest)
-    rhythm.met(began + pinged_at * PACE_S)
+    rhythm.align_with_ping(began + pinged_at * PACE_S)
     assert (rhythm.ticked(due) - due) / PACE_S == pytest.approx(1 + _PULL * off, abs=2 * _JITTER)
 
 

@@ -87,7 +87,8 @@ def test_no_overlap_is_refused() -> None:
 
 
 def test_members_that_read_the_key_up_to_half_the_overlap_apart_always_understand_each_other() -> None:
-    overlap, apart = 60.0, 29.0
+    overlap = 60.0
+    apart = 29.0
     here, there = (Rotation(A, overlap_s=overlap, now=0.0) for _ in range(2))
     for at in range(200):
         now = float(at)
@@ -120,7 +121,8 @@ def test_who_uses_an_incoming_key_is_answered_in_it_by_packet_and_by_stream() ->
 
 def test_a_stream_to_who_uses_an_incoming_key_begins_in_it() -> None:
     bench = Bench(keyring=Keyring([A], incoming=[B]))
-    settled, changing = Keyring([A]), Keyring([B])
+    settled = Keyring([A])
+    changing = Keyring([B])
     other = Endpoint("198.18.0.50", PORT)
     # The last is a packet of before that has found its way only now, or was recorded: the next one counts again.
     for theirs in (settled, changing, settled, changing):

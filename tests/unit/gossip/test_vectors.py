@@ -24,7 +24,8 @@ from gossip.wire.messages import (
 from gossip.wire.packet import Decoded, PacketCodec, compound, compress, with_crc
 from gossip.wire.stream import PushPull, StreamReader, encode_push_pull, encode_user, frame
 
-A, B = bytes((10, 0, 0, 1)), bytes((10, 0, 0, 2))
+A = bytes((10, 0, 0, 1))
+B = bytes((10, 0, 0, 2))
 PORT = 7946
 METALLB_VSN = bytes((1, 5, 2, 0, 0, 0))
 SERF_VSN = bytes((1, 5, 2, 2, 5, 5))
@@ -104,7 +105,8 @@ def test_left_with_crc() -> None:
 
 
 def test_compound_of_ping_and_suspect() -> None:
-    ping, suspect = PACKET_MESSAGES["ping"], PACKET_MESSAGES["suspect"]
+    ping = PACKET_MESSAGES["ping"]
+    suspect = PACKET_MESSAGES["suspect"]
     packet = compound([bytes.fromhex(ping[1]), bytes.fromhex(suspect[1])])
     assert packet.hex().startswith("0702003b001d")
     decoded = codec().unpack(packet)

@@ -47,7 +47,9 @@ class Pair:
     def __init__(self, left=None, right=None, *, seed=1, loss=0.0, delay_s=0.0):
         self.rng = Random(seed)
         self.now = START
-        self.sides = self.left, self.right = Side(1, left, self.rng), Side(2, right, self.rng)
+        self.left = Side(1, left, self.rng)
+        self.right = Side(2, right, self.rng)
+        self.sides = self.left, self.right
         self.loss = loss
         self.delay_s = delay_s
         """Every packet takes up to so long, so that they also overtake each other."""

@@ -25,7 +25,9 @@ from announcer.bfd.table import (
 from tests.unit.announcer.bfd.pair import START, packet
 from tests.unit.announcer.bfd.strategies import PACKETS
 
-NEAR, OTHER, FAR = Key("198.18.0.2", "198.18.0.1"), Key("198.18.0.2", "198.18.0.9"), Key("198.18.7.2")
+NEAR = Key("198.18.0.2", "198.18.0.1")
+OTHER = Key("198.18.0.2", "198.18.0.9")
+FAR = Key("198.18.7.2")
 SESSIONS = {NEAR: SessionConfig(), OTHER: SessionConfig(), FAR: SessionConfig(multihop=True)}
 
 
@@ -55,7 +57,8 @@ class Routers:
         last = 0
         while (now := self.table.next_deadline()) <= START + seconds:
             assert now > last
-            self.table.handle_timer(last := now)
+            last = now
+            self.table.handle_timer(last)
         return self.table.take_outputs()
 
 
@@ -299,7 +302,8 @@ def test_each_session_reports_its_counters_periodically_even_if_they_have_not_ch
     routers.table.want(SESSIONS | {FAR: SessionConfig(passive_mode=True)}, START + 1)
     outputs += routers.table.take_outputs()
     for period in range(1, 5):
-        outputs += (latest := routers.run(period * REPORT_S))
+        latest = routers.run(period * REPORT_S)
+        outputs += latest
         keys = [one.key for one in outputs if isinstance(one, Transmit)]
         expected = [(key, keys.count(key)) for key in (NEAR, OTHER, FAR)]
         assert [(one.key, one.sent) for one in reports(latest)] == expected

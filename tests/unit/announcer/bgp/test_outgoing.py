@@ -12,7 +12,8 @@ from announcer.bgp.wire.received import read_update
 from announcer.bgp.wire.routes import COMMUNITY_ROOM, announce, end_of_routes, withdraw
 from tests.seed import chosen_seed
 
-V4, V6 = ip_network("198.18.1.0/32"), ip_network("2001:2:0:1::/128")
+V4 = ip_network("198.18.1.0/32")
+V6 = ip_network("2001:2:0:1::/128")
 OWN4 = IPv4Address("198.18.0.1")
 OWN6 = IPv6Address("2001:2::1")
 

@@ -100,7 +100,8 @@ def test_the_ipv6_next_hop_stays_while_it_is_good(local, pinned, later, hop):
 
 
 def test_only_an_address_that_the_node_had_can_be_missing():
-    four, six = ip_address("198.18.0.1"), ip_address("2001:2::5")
+    four = ip_address("198.18.0.1")
+    six = ip_address("2001:2::5")
     before = present(eth0=f"{four} {six}")
     renumbered = present(eth0=f"198.18.0.9 {six}")
     assert Own(four, before, node="n1").follow(renumbered) == Missing(four, source=True)

@@ -12,7 +12,9 @@ from announcer.bgp.wire.opening import decode_open
 from announcer.bgp.wire.received import Received, Treatment, read_update
 from tests.seed import chosen_seed
 
-ORIGIN, PATH, HOP = "40010100", "4002060201 0000fde8", "400304c6120001"
+ORIGIN = "40010100"
+PATH = "4002060201 0000fde8"
+HOP = "400304c6120001"
 PREFERENCE = "40050400000064"
 ROUTE = "20c6120100"
 

@@ -32,7 +32,8 @@ def connect(side, data=b""):
     session = side.session
     now = START
     if session.state is not State.CONNECT:
-        session.handle_timer(now := session.next_deadline())
+        now = session.next_deadline()
+        session.handle_timer(now)
     session.take_outputs()
     session.connected(side.own, side.own[Family.IPV4], now)
     session.receive(data, now)
@@ -55,24 +56,28 @@ def test_after_a_connection_ends_at_any_byte_the_next_is_like_a_first(end):
         side.pump()
         return side.outputs, side.session.outgoing.advertised
 
-    expected = next_connection(first := started())
+    first = started()
+    expected = next_connection(first)
     assert first.sent.endswith(b"".join(map(end_of_routes, Family)))
     assert Told(dict.fromkeys(ROUTES, True)) in first.outputs
     stream = GREETING + end_of_routes(Family.IPV4) + frame(Kind.ROUTE_REFRESH, b"\0\x01\0\x01")
     for length in range(len(stream) + 1):
-        connect(side := started(), stream[:length])
+        side = started()
+        connect(side, stream[:length])
         end(side.session)
         assert (side.session.peer, side.session.outgoing.advertised) == (None, {})
         assert next_connection(side) == expected, length
 
 
 def test_nothing_is_read_after_the_message_that_ends_a_connection():
-    connect(side := started(), GREETING + encode_notification(cease(Cease.RESET)) + KEEPALIVE)
+    side = started()
+    connect(side, GREETING + encode_notification(cease(Cease.RESET)) + KEEPALIVE)
     assert side.session.received == {Kind.OPEN: 1, Kind.KEEPALIVE: 1, Kind.NOTIFICATION: 1}
 
 
 def test_only_the_next_attempt_is_due_between_two_connections():
-    connect(side := started(), GREETING)
+    side = started()
+    connect(side, GREETING)
     session = side.session
     session.closed("reset", START)
     due = session.next_deadline()
@@ -103,14 +108,16 @@ def rejection(side):
 def test_a_notification_explains_rejections_until_an_attempt_ends_otherwise(
     notification, ending, established
 ):
-    connect(side := started(), GREETING + encode_notification(notification))
+    side = started()
+    connect(side, GREETING + encode_notification(notification))
     session = side.session
     said = side.session.last_error
     assert rejection(side) == (said, ending)
     if established:
         session.closed("broken", connect(side, GREETING))
     else:
-        session.handle_timer(now := session.next_deadline())
+        now = session.next_deadline()
+        session.handle_timer(now)
         session.refused("broken", now)
     assert rejection(side) == ("", Ending.REFUSED)
     assert session.last_error == "broken"
@@ -123,7 +130,8 @@ def test_a_lost_address_resets_the_backoff_and_explains_no_rejection(source, use
         side.session.closed("reset", connect(side, OPEN))
     now = connect(side, GREETING)
     side.session.addresses_changed({}, Missing(side.own[Family.IPV4], source), now)
-    side.session.handle_timer(now := now + ADDRESS_GRACE_S)
+    now = now + ADDRESS_GRACE_S
+    side.session.handle_timer(now)
     assert side.session.last_error.endswith(use)
     assert side.session.next_deadline() <= now + RETRY_S[0]
     assert rejection(side) == ("", Ending.REFUSED)
@@ -165,7 +173,8 @@ def test_a_family_of_the_peer_is_offered_again_once_for_each_session():
 
 
 def test_the_next_open_follows_a_peer_that_has_none_of_the_offered_families():
-    connect(side := started(), UNSUPPORTED)
+    side = started()
+    connect(side, UNSUPPORTED)
     for family in (Family.IPV6, Family.IPV4, Family.IPV6):
         connect(side, open_with(families=frozenset({family})))
         side.pump()

@@ -53,7 +53,8 @@ def test_a_router_that_does_not_know_the_node_is_tried_less_often_after_a_minute
 
 @pytest.mark.parametrize(("seconds", "reported"), [(5, False), (10, True)])
 def test_rejections_are_an_error_only_if_they_last(seconds, reported):
-    rejected_for(side := started(), seconds)
+    side = started()
+    rejected_for(side, seconds)
     assert bool(side.session.last_error) == reported
 
 
@@ -62,7 +63,8 @@ def test_rejections_are_an_error_only_if_they_last(seconds, reported):
     [(0, 20, False), (5, 20, False), (12, 20, True), (20, 20, True), (60, 20, False), (20, None, False)],
 )
 def test_a_refused_restart_is_known_until_the_next_session(seconds, restart_s, refused):
-    rejected_for(side := started(restart_s=restart_s), seconds)
+    side = started(restart_s=restart_s)
+    rejected_for(side, seconds)
     assert side.session.restart_refused == refused
     side.session.closed("closed", START + 100)
     assert rejected_for(side, 20, START + 101)[-1] <= 21
@@ -70,7 +72,8 @@ def test_a_refused_restart_is_known_until_the_next_session(seconds, restart_s, r
 
 
 def test_a_keepalive_that_tcp_repeats_after_a_pause_of_4_s_is_in_time():
-    rejected_for(side := started(hold_time_s=9), 0)
+    side = started(hold_time_s=9)
+    rejected_for(side, 0)
     # The router sends it after 3 s. The fifth retransmission is the first one after the pause.
     side.session.handle_timer(START + 3 + sum(0.25 * 2**each for each in range(5)))
     assert side.session.state is State.ESTABLISHED
@@ -78,7 +81,8 @@ def test_a_keepalive_that_tcp_repeats_after_a_pause_of_4_s_is_in_time():
 
 @pytest.mark.parametrize(("hold_s", "limit_s"), [(3, 6), (9, 12), (30, 30), (90, 90)])
 def test_only_a_short_hold_time_has_a_margin(hold_s, limit_s):
-    rejected_for(side := started(hold_time_s=hold_s), 0)
+    side = started(hold_time_s=hold_s)
+    rejected_for(side, 0)
     for after, state in ((limit_s - 0.01, State.ESTABLISHED), (limit_s, State.IDLE)):
         side.session.handle_timer(START + after)
         assert side.session.state is state
@@ -86,7 +90,8 @@ def test_only_a_short_hold_time_has_a_margin(hold_s, limit_s):
 
 def test_the_own_keepalive_after_a_pause_of_4_s_is_in_time_for_bird():
     for number in range(1, 50):
-        rejected_for(side := started(number, hold_time_s=9), 0)
+        side = started(number, hold_time_s=9)
+        rejected_for(side, 0)
         assert side.session.next_deadline() + 4 < START + 9 * 0.75
 
 
@@ -105,5 +110,6 @@ def test_a_router_that_closes_once_and_is_then_down_has_refused_no_restart():
 
 
 def test_a_router_without_graceful_restart_has_refused_no_restart():
-    rejected_for(side := started(), 12, greeting=open_with())
+    side = started()
+    rejected_for(side, 12, greeting=open_with())
     assert not side.session.restart_refused

@@ -315,7 +315,9 @@ def test_a_broken_attribute_is_named_and_the_session_goes_on():
     assert side.session.state is State.ESTABLISHED
 
 
-V4, V6, BOTH = frozenset({Family.IPV4}), frozenset({Family.IPV6}), frozenset(Family)
+V4 = frozenset({Family.IPV4})
+V6 = frozenset({Family.IPV6})
+BOTH = frozenset(Family)
 
 
 @pytest.mark.parametrize(("wanted", "offers"), [(V4, [BOTH, V4]), (V6, [BOTH, V6]), (BOTH, [BOTH, V4, V6])])
@@ -329,7 +331,8 @@ def test_refused_families_are_varied_and_an_error_once_all_are_refused(wanted, o
         session.connected(side.own, side.own[Family.IPV4], now)
         session.receive(encode_notification(Notification(Code.OPEN, 7)), now)
         errors.append(session.last_error)
-        session.handle_timer(now := session.next_deadline())
+        now = session.next_deadline()
+        session.handle_timer(now)
     side.pump()
     assert [decode_open(body).families for _, body in side.messages()] == [*offers, BOTH]
     assert errors == [""] * (len(offers) - 1) + ["the peer said: OPEN refused: capability missing"] * 2

@@ -22,7 +22,8 @@ class Heard(NamedTuple):
     restarted: bool
 
 
-SAYS, HEARDS = Codec(Say), Codec(Heard)
+SAYS = Codec(Say)
+HEARDS = Codec(Heard)
 
 
 def main():

@@ -46,7 +46,8 @@ async def test_the_child_runs_only_while_it_has_work():
         assert made.pid is None
         for _ in range(2):
             made.update([Say("one"), Say("two")])
-            one, two = await news.receive(), await news.receive()
+            one = await news.receive()
+            two = await news.receive()
             assert (one, two.text) == (("one", made.pid, False), "two")
             made.update([])
             assert await news.receive() == "has ended with status 0", "without the farewell it would be 5"

@@ -432,7 +432,8 @@ def test_logins_by_a_plugin(case, monkeypatch):
 
 @pytest.mark.parametrize(("request_", "read_s"), [(get, 30), (watch, None)])
 def test_only_a_watch_may_be_silent_for_long(play, request_, read_s):
-    play(request_, answer := body(b"a"))
+    answer = body(b"a")
+    play(request_, answer)
     assert answer.request.extensions["timeout"]["read"] == read_s
 
 

@@ -16,7 +16,8 @@ from cluster.api.tls import ClientTls, certificates
 from cluster.errors import CredentialsError
 from tests.authorities import issue
 
-FIRST, SECOND = issue("first"), issue("second")
+FIRST = issue("first")
+SECOND = issue("second")
 ME = issue("me", FIRST, ca=False)
 NO_CERTIFICATE = ssl.DER_cert_to_PEM_cert(b"no certificate").encode()
 
@@ -107,7 +108,8 @@ def test_a_key_of_another_certificate_is_named_in_openssls_short_words(tmp_path)
 
 
 def test_a_new_ca_counts_while_the_key_file_is_missing(tmp_path):
-    ca, key = written(tmp_path / "ca", FIRST.pem), written(tmp_path / "key", ME.key_pem)
+    ca = written(tmp_path / "ca", FIRST.pem)
+    key = written(tmp_path / "key", ME.key_pem)
     tls = ClientTls(ca_file=ca, cert_data=ME.pem, key_file=key)
     key.unlink()
     ca.write_bytes(FIRST.pem + SECOND.pem)

@@ -17,7 +17,8 @@ from tests.unit.cluster.scripted import ScriptedServer
 
 pytestmark = pytest.mark.system
 
-CA, STRANGER = issue("kubernetes"), issue("stranger")
+CA = issue("kubernetes")
+STRANGER = issue("stranger")
 API = issue("api", CA, ca=False, issuer_serial=True)
 RENEWED_CA = issue("kubernetes", key=CA.key)
 """Its key has signed API, but OpenSSL looks for the serial number of CA. So the client has to vouch for API."""

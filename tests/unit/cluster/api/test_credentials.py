@@ -224,7 +224,8 @@ async def test_a_renewed_client_certificate_counts_from_the_next_request(tmp_pat
 
 @pytest.mark.system
 async def test_client_certificate_from_data_and_from_files(tmp_path: Path) -> None:
-    server_certificate, me = Certificate(tmp_path, "server"), Certificate(tmp_path, "me")
+    server_certificate = Certificate(tmp_path, "server")
+    me = Certificate(tmp_path, "me")
 
     def data(pem: bytes) -> str:
         return base64.b64encode(pem).decode()

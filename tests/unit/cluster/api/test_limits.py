@@ -41,7 +41,8 @@ def add(queue, name, message="m", *, kind="Normal", reason="why", now=0):
 def post(queue, name, now):
     """Add and post an Event. Returns whether that took a Create or a Patch."""
     add(queue, name, now=now)
-    queue.done(request := queue.take(now), now)
+    request = queue.take(now)
+    queue.done(request, now)
     return type(request)
 
 
@@ -130,5 +131,5 @@ def test_a_conflict_ends_without_a_trial_if_nothing_is_wrong_any_more(correction
 
 def test_another_error_is_logged_after_a_minute():
     errors = ErrorLogFilter()
-    assert errors.is_new("nodes", "refused", 100)
-    assert [errors.is_new("nodes", "forbidden", now) for now in (159, 160)] == [False, True]
+    assert errors.admit("nodes", "refused", 100)
+    assert [errors.admit("nodes", "forbidden", now) for now in (159, 160)] == [False, True]

@@ -34,7 +34,8 @@ def kubeconfig(tmp_path):
             "clusters": [{"name": "c", "cluster": {"server": "https://api.invalid", **cluster}}],
             "users": [{"name": "u", "user": user}],
         }
-        (file := tmp_path / "config").write_text(json.dumps(entries))
+        file = tmp_path / "config"
+        file.write_text(json.dumps(entries))
         return file
 
     return write
@@ -93,7 +94,8 @@ def test_a_parser_error_without_a_place_names_no_line(kubeconfig, error, text, m
 
 def test_on_windows_a_home_that_cannot_be_examined_is_passed_over(tmp_path, monkeypatch):
     monkeypatch.setattr("cluster.api.kubeconfig.sys", SimpleNamespace(platform="win32"))
-    (file := tmp_path / ".kube" / "config").parent.mkdir()
+    file = tmp_path / ".kube" / "config"
+    file.parent.mkdir()
     file.touch()
     too_long = str(tmp_path / ("x" * 300))
     assert kubeconfig_paths(None, {"HOME": too_long, "USERPROFILE": str(tmp_path)}) == (file,)
@@ -104,7 +106,8 @@ def test_a_token_file_that_seems_unchanged_is_read_again_only_after_a_refusal(tm
         file.write_text(text)
         os.utime(file, (1, 1))
 
-    token = TokenFile(file := tmp_path / "token")
+    file = tmp_path / "token"
+    token = TokenFile(file)
     write("one")
     assert token.current() == "one"
     write("two")

@@ -55,7 +55,8 @@ ENDS = ListWatch.watch_ended
 RETURNS = ListWatch.server_returned
 DUE = "the next deadline"
 WATCHING = [listed("a", "b"), OPENS]
-GONE, BROKEN = sends(status(410, "Other")), sends(status(500, "Why"))
+GONE = sends(status(410, "Other"))
+BROKEN = sends(status(500, "Why"))
 STORIES = {
     "the server returns": [fails(), DUE, fails(), DUE, fails(), DUE, fails(), DUE, fails(), DUE, fails(), DUE, fails(), RETURNS, 1, RETURNS, DUE, RETURNS],
     "refusals do not wait for the server": [*WATCHING, *[fails(403), DUE] * 6, fails(403), RETURNS],
@@ -91,7 +92,8 @@ def test_lists_and_watches(story):
     core.start()
     for step in STORIES[story]:
         if step is DUE:
-            core.handle_timer(now := core.next_deadline() or now)
+            now = core.next_deadline() or now
+            core.handle_timer(now)
         elif callable(step):
             step(core, now)
         else:
@@ -148,7 +150,8 @@ def test_events_take_turns_by_reason_and_lost_ones_are_named_once():
         queue.add(ObjectReference("Service", name, namespace, name), "Normal", reason, "m", wall="t", now=0)
 
     def post(now):
-        queue.done(taken := queue.take(now), now)
+        taken = queue.take(now)
+        queue.done(taken, now)
         return f"{type(taken).__name__} {taken.key[2]}"
 
     for name, reason in ("ax", "bx", "cy"):
@@ -291,7 +294,8 @@ def test_kubeconfigs(cluster, user, tmp_path, monkeypatch):
         "clusters": [{"name": "a", "cluster": cluster}],
         "users": [{"name": "a", "user": user}],
     }
-    (file := tmp_path / "config").write_text(json.dumps(entries))
+    file = tmp_path / "config"
+    file.write_text(json.dumps(entries))
 
     def access():
         found = kubeconfig_access([file], "a")
@@ -309,7 +313,8 @@ def test_kubeconfigs(cluster, user, tmp_path, monkeypatch):
 
 
 def test_an_empty_kubeconfig_has_no_context(tmp_path):
-    (file := tmp_path / "config").touch()
+    file = tmp_path / "config"
+    file.touch()
     assert outcome(lambda: kubeconfig_access([file], "a"), tmp_path) == "/config: context 'a' is not defined"
 
 

@@ -41,7 +41,8 @@ class Api:
         if "watch" in request.query:
             await (self._watches.pop(0) if len(self._watches) > 1 else self._watches[0])(request, answer)
             return
-        limit, start = int(request.query["limit"]), int(request.query.get("continue", "0"))
+        limit = int(request.query["limit"])
+        start = int(request.query.get("continue", "0"))
         more = str(start + limit) if start + limit < len(self.objects) else ""
         metadata = {"resourceVersion": str(self.version), "continue": more}
         await answer.json({"metadata": metadata, "items": self.objects[start : start + limit]})

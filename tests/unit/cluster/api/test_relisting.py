@@ -30,14 +30,16 @@ def listed_at(seed, count, outages, *, per_node=True):
     core.receive_page(nodes(count), -100.0)
     core.watch_opened(-100.0)
     core.take_outputs()
-    core.request_failed(DOWN, now := 0.0)
+    now = 0.0
+    core.request_failed(DOWN, now)
     while True:
         down = any(start <= now < end for start, end in outages)
         match [each for each in core.take_outputs() if not isinstance(each, Trouble)]:
             case []:
                 if not down:
                     core.server_returned(now)
-                core.handle_timer(now := core.next_deadline())
+                now = core.next_deadline()
+                core.handle_timer(now)
             case _ if down:
                 core.request_failed(DOWN, now)
             case [OpenWatch()]:

@@ -133,7 +133,8 @@ async def test_a_comparison_of_versions_decodes_no_object(clock):
     decoded = []
 
     def read(raw):
-        decoded.append(found := msgspec.json.decode(raw, type=Service))
+        found = msgspec.json.decode(raw, type=Service)
+        decoded.append(found)
         return found
 
     class Breaking(Server):
@@ -161,7 +162,8 @@ async def test_a_pause_ends_five_seconds_after_another_watch_has_recovered(clock
 
 
 async def test_a_reflector_goes_on_with_the_client_that_it_is_given():
-    old, new = Server(service("old", 1)), Server(service("new", 1))
+    old = Server(service("old", 1))
+    new = Server(service("new", 1))
     reflector = reflector_of(old)
     async with running(reflector.run, [].append, new):
         await run_ready_tasks()
@@ -248,7 +250,8 @@ async def test_a_flush_ends_with_the_events_that_were_added_during_it():
 
 async def test_a_batch_ends_a_whole_number_of_intervals_after_the_wait_began(clock, monkeypatch):
     monkeypatch.setattr(anyio, "current_time", clock.monotonic)
-    clock.now, batches = 101, Batches(5)
+    clock.now = 101
+    batches = Batches(5)
     async with running(batches.next):
         await run_ready_tasks()
         clock.now = 108

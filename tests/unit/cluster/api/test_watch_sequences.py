@@ -17,7 +17,8 @@ from tests.unit.cluster.support import bookmark, event, page, service, status
 
 DOWN = UnreachableError("refused")
 FORBIDDEN = ApiError(403, "Forbidden", "no")
-GONE, BROKEN = status(410, "Expired"), status(500, "InternalError")
+GONE = status(410, "Expired")
+BROKEN = status(500, "InternalError")
 
 
 class Watcher:

@@ -26,7 +26,9 @@ from tests.recorded import record, record_change
 from tests.resources import aliases, bfd, bgp, config_map, l2, peer, pool, secret, sources, stored, with_uid
 from tests.unit.speaker.builders import node, service
 
-OLD, NEW, FOREIGN = "198.18.2.1", "198.18.1.1", "198.18.9.1"
+OLD = "198.18.2.1"
+NEW = "198.18.1.1"
+FOREIGN = "198.18.9.1"
 RACK_A, RACK_B = (f"nodeSelectors: [{{matchLabels: {{rack: {each}}}}}]" for each in "ab")
 BROKEN = pool(name="z", addresses="none")
 OTHER_ROUTER = "myASN: 64512, peerASN: 64500, peerAddress: 198.18.0.2"

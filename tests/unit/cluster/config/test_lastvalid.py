@@ -13,7 +13,8 @@ from cluster.config.sources import Sources
 from cluster.objects import ConfigMap, Service
 from tests.resources import RACK, bgp, config, l2, peer, pool, sources, stored, with_uid
 
-A, ALL = with_uid(pool()), with_uid(l2())
+A = with_uid(pool())
+ALL = with_uid(l2())
 B = with_uid(pool(name="b", addresses="198.18.2.0/24"))
 OVERLAP = with_uid(pool(name="0", addresses="198.18.1.0/25"))
 

@@ -11,9 +11,12 @@ from cluster.config.sources import Sources
 from cluster.objects import ConfigMap, Service
 from tests.resources import RACK, bgp, config, config_map, l2, peer, pool, sources, stored, with_uid
 
-OLD, BOTH, NEW = "198.18.1.1", "198.18.2.1", "198.18.3.1"
+OLD = "198.18.1.1"
+BOTH = "198.18.2.1"
+NEW = "198.18.3.1"
 """Addresses that only the ConfigMap of `two_sources` has, that both sources have, and that only its resources have."""
-A, ALL = with_uid(pool()), with_uid(l2())
+A = with_uid(pool())
+ALL = with_uid(l2())
 BROKEN = pool(name="broken", addresses="x")
 
 

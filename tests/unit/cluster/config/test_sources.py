@@ -12,7 +12,10 @@ from cluster.objects import ConfigMap
 from tests.resources import config_map, l2, pool, sources
 from tests.unit.speaker.builders import service
 
-OLD, BOTH, NEW, FOREIGN = "198.18.1.1", "198.18.2.1", "198.18.3.1", "198.18.9.1"
+OLD = "198.18.1.1"
+BOTH = "198.18.2.1"
+NEW = "198.18.3.1"
+FOREIGN = "198.18.9.1"
 
 
 def written(addresses="198.18.1.0/24, 198.18.2.0/24"):
