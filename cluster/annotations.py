@@ -72,10 +72,10 @@ def port_list(annotations: Mapping[str, str], key: str) -> frozenset[int] | None
         return None
     if len(annotations[key]) > MAX_TEXT:
         raise ConfigError(f"metadata.annotations.{key}: must have at most {MAX_TEXT} characters")
-    words = [each.strip() for each in annotations[key].lower().split(",")]
+    words = [word.strip() for word in annotations[key].lower().split(",")]
     if words == ["none"]:
         return frozenset()
-    if not all(_PORT.fullmatch(each) and int(each) <= 0xFFFF for each in words):
+    if not all(_PORT.fullmatch(word) and int(word) <= 0xFFFF for word in words):
         allowed = 'port numbers with commas between them, or "none"'
         raise ConfigError(f"metadata.annotations.{key}: must be {allowed}")
     return frozenset(map(int, words))
@@ -164,7 +164,7 @@ def listed_addresses(text: str | None) -> tuple[Address, ...]:
         found = tuple(map(ip_address, text.split(","))) if text and "%" not in text else ()
     except ValueError:
         return ()
-    return found if len({each.version for each in found}) == len(found) else ()
+    return found if len({address.version for address in found}) == len(found) else ()
 
 
 def first_annotation(service: Service, keys: tuple[str, ...]) -> tuple[str, str]:

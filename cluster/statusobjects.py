@@ -42,10 +42,13 @@ def status_patch(wanted: msgspec.Struct, present: Mapping[str, Any]) -> dict[str
     """
     status = msgspec.json.decode(msgspec.json.encode(wanted))
     since = {
-        (each.get("type"), each.get("status")): each.get(_TIME) for each in present.get("conditions", ())
+        (condition.get("type"), condition.get("status")): condition.get(_TIME)
+        for condition in present.get("conditions", ())
     }
-    for each in status.get("conditions", ()):
-        each[_TIME] = since.get((each["type"], each["status"])) or f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
+    for condition in status.get("conditions", ()):
+        condition[_TIME] = (
+            since.get((condition["type"], condition["status"])) or f"{datetime.now(UTC):%Y-%m-%dT%H:%M:%SZ}"
+        )
     return None if status == present else {"status": dict.fromkeys(present) | status}
 
 
@@ -120,7 +123,7 @@ def _differs(report: Report | None, present: Resource | None) -> bool:
 def _subject(name: str, labels: Mapping[str, str]) -> str:
     """Return the key under which an object's corrections are counted: its Service's key, or else its own name."""
     # The name alone would not do, because MetalLB recreates a Service's status object under a new name.
-    return "/".join(labels[each] for each in SERVICE_LABELS if each in labels) or name
+    return "/".join(labels[label] for label in SERVICE_LABELS if label in labels) or name
 
 
 class StatusObjects:

@@ -89,7 +89,7 @@ class _Meter:
             if event.anchor is not None:
                 self._anchors[event.anchor] = None
         elif isinstance(event, yaml.CollectionEndEvent):
-            (anchor, values, characters) = self._open.pop()
+            anchor, values, characters = self._open.pop()
             level = self._deepest.pop()
             if anchor is not None:
                 levels = level - len(self._open)

@@ -206,7 +206,9 @@ class Election:
     def endpoints_only_on(self, address: Address, node: str) -> bool:
         """Whether an address's Services have ready endpoints on `node`, and nowhere else."""
         services = (self._services[key] for key in self._entries[address].keys)
-        return {each.node for service in services for each in service.endpoints if each.ready} == {node}
+        return {
+            endpoint.node for service in services for endpoint in service.endpoints if endpoint.ready
+        } == {node}
 
     def would_win(self, address: Address, node: str) -> bool:
         """Whether a node would win an address's election, supposing that it were eligible and all its links worked."""

@@ -63,10 +63,10 @@ def group_rule(elected: Sequence[ServiceView], routed: Sequence[ServiceView], or
     `elected` are the address's layer 2 Services, and `routed` its BGP Services. Each list is sorted by key, and one of
     the two may be empty.
     """
-    services = [(each, each.scope.nodes if each.scope else None, order) for each in elected]
-    services += [(each, each.routed, Order.CURRENT) for each in routed]
+    services = [(view, view.scope.nodes if view.scope else None, order) for view in elected]
+    services += [(view, view.routed, Order.CURRENT) for view in routed]
     nodes = _union([allowed for _, allowed, _ in services])
-    candidates = _union([_candidates(*each) for each in services])
+    candidates = _union([_candidates(*offer) for offer in services])
     first = (elected or routed)[0]
     text = str(first.addresses[0])
     weights = first.weights
@@ -94,7 +94,7 @@ def _candidates(service: ServiceView, allowed: frozenset[str] | None, order: Ord
     """
     if order is Order.CURRENT and not service.local:
         return allowed
-    hosts = frozenset(each.node for each in service.endpoints if each.node is not None)
+    hosts = frozenset(endpoint.node for endpoint in service.endpoints if endpoint.node is not None)
     return hosts if allowed is None else hosts & allowed
 
 
@@ -206,7 +206,7 @@ class Shortlist:
         if node in group or (self._by_digest_alone and (rule.nodes is None or node in rule.nodes)):
             # No hash is needed: `node` is either a group member, or follows the last member in hash order.
             return next_hop(group, node)
-        place = bisect(group, digest(node, rule.text), key=lambda each: digest(each, rule.text))
+        place = bisect(group, digest(node, rule.text), key=lambda member: digest(member, rule.text))
         return group[place % len(group)] if group else None
 
     @property

@@ -54,11 +54,11 @@ class SpreadRule(NamedTuple):
             nodes = nodes & self.allowed
         if self.pods is None:
             return [Pods(node, 1, 1, 1) for node in sorted(nodes)]
-        return [each for each in self.pods if each.node in nodes]
+        return [pod for pod in self.pods if pod.node in nodes]
 
     def serves(self, node: str) -> bool:
         """Whether the node's kube-proxy accepts a new connection."""
-        return self.pods is None or any(each.node == node and each.serving for each in self.pods)
+        return self.pods is None or any(pod.node == node and pod.serving for pod in self.pods)
 
 
 class Spread(NamedTuple):
@@ -89,18 +89,20 @@ def spread_of(elected: Sequence[ServiceView], routed: Sequence[ServiceView]) -> 
     a target node must be able to serve every Service that is spread. Services are added one by one. One with
     externalTrafficPolicy Local is left out if no node could serve both it and those already added.
     """
-    asking = [(each, each.scope.nodes if each.scope else None) for each in elected if each.spread]
-    asking += [(each, each.routed) for each in routed if each.spread]
+    asking = [(view, view.scope.nodes if view.scope else None) for view in elected if view.spread]
+    asking += [(view, view.routed) for view in routed if view.spread]
     if not asking:
         return None
     pods: tuple[Pods, ...] | None = None
     taken: list[tuple[ServiceView, frozenset[str] | None]] = []
     if len(asking) > 1:
-        asking.sort(key=lambda each: not any(one.ready or one.serving for one in each[0].endpoints))
+        asking.sort(
+            key=lambda offer: not any(endpoint.ready or endpoint.serving for endpoint in offer[0].endpoints)
+        )
     for service, nodes in asking:
         if service.local:
             common = _pods(service) if pods is None else _common(pods, _pods(service))
-            if taken and not any(each.serving for each in common):
+            if taken and not any(pod.serving for pod in common):
                 continue
             pods = common
         taken.append((service, nodes))
@@ -117,11 +119,11 @@ def _pods(service: ServiceView) -> tuple[Pods, ...]:
     ready = Counter[str]()
     serving = Counter[str]()
     listed = Counter[str]()
-    for each in service.endpoints:
-        if each.node is not None:
-            ready[each.node] += each.count * each.ready
-            serving[each.node] += each.count * (each.ready or each.serving)
-            listed[each.node] += each.count
+    for endpoint in service.endpoints:
+        if endpoint.node is not None:
+            ready[endpoint.node] += endpoint.count * endpoint.ready
+            serving[endpoint.node] += endpoint.count * (endpoint.ready or endpoint.serving)
+            listed[endpoint.node] += endpoint.count
     return tuple(Pods(node, ready[node], serving[node], listed[node]) for node in sorted(listed))
 
 
@@ -130,7 +132,7 @@ def _common(first: Iterable[Pods], second: Iterable[Pods]) -> tuple[Pods, ...]:
 
     New connections need a node with endpoints of both Services. Open connections may be on a node of either.
     """
-    one, other = ({each.node: each for each in pods} for pods in (first, second))
+    one, other = ({pod.node: pod for pod in pods} for pods in (first, second))
     return tuple(
         Pods(node, min(a.ready, b.ready), min(a.serving, b.serving), max(a.listed, b.listed))
         for node in sorted(one.keys() | other.keys())
@@ -152,17 +154,17 @@ def weights(
     in `maintenance`. Among nodes in maintenance, those that are merely `cordoned` are preferred.
     """
     ranks = {
-        each: (each.node not in eligible, not each.ready, each.node in maintenance, each.node not in cordoned)
-        for each in rule.among(nodes)
-        if each.serving
+        pod: (pod.node not in eligible, not pod.ready, pod.node in maintenance, pod.node not in cordoned)
+        for pod in rule.among(nodes)
+        if pod.serving
     }
     best = min(ranks.values(), default=None)
-    return {each.node: each.ready or each.serving for each, rank in ranks.items() if rank == best}
+    return {pod.node: pod.ready or pod.serving for pod, rank in ranks.items() if rank == best}
 
 
 def holders(rule: SpreadRule, nodes: AbstractSet[str]) -> dict[str, int]:
     """Return the weight of each node that may have open connections, regardless of its health or maintenance."""
-    return {each.node: each.listed for each in rule.among(nodes)}
+    return {pod.node: pod.listed for pod in rule.among(nodes)}
 
 
 def shares(weights: Mapping[str, int]) -> dict[str, float]:

@@ -211,7 +211,7 @@ An entry lasts only while its value is referenced.
 
 
 def _numbers(value: object) -> tuple[int, ...] | None:
-    return tuple(one for one in value if isinstance(one, int)) if isinstance(value, list) else None
+    return tuple(item for item in value if isinstance(item, int)) if isinstance(value, list) else None
 
 
 def _packed(prefixes: Iterable[Network]) -> list[bytes]:
@@ -225,7 +225,7 @@ def _prefixes(value: object) -> tuple[Network, ...] | None:
     """
     if not isinstance(value, list):
         return None
-    return tuple(prefix for one in value if isinstance(one, bytes) for prefix in _prefix(one))
+    return tuple(prefix for item in value if isinstance(item, bytes) for prefix in _prefix(item))
 
 
 def _prefix(data: bytes) -> Iterable[Network]:

@@ -136,7 +136,7 @@ class _Shell:
             place = _family(key.peer), port, key.vrf
             places.add(place)
             if place not in self._receivers:
-                beside = [one for other, one in self._receivers.items() if other[:2] == place[:2]]
+                beside = [receiver for other, receiver in self._receivers.items() if other[:2] == place[:2]]
                 try:
                     opened = _receiver(*place, beside)
                     self._receivers[place] = opened
@@ -233,13 +233,13 @@ def _bind_beside(opened: socket.socket, port: int, beside: list[socket.socket]) 
     unnoticed.
     """
     sharing = [opened, *beside] if beside else []
-    for one in sharing:
-        one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    for receiver in sharing:
+        receiver.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
     try:
         opened.bind(("", port))
     finally:
-        for one in sharing:
-            one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 0)
+        for receiver in sharing:
+            receiver.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 0)
 
 
 def _sender(key: Key) -> socket.socket:

@@ -123,7 +123,9 @@ class Table:
                 self._collect(entry)
                 self._outputs.append(Ended(key))
                 del self._entries[key]
-                self._discriminators = {n: one for n, one in self._discriminators.items() if one is not entry}
+                self._discriminators = {
+                    number: other for number, other in self._discriminators.items() if other is not entry
+                }
             elif config != entry.session.config:
                 entry.session.configure(config)
         for key, config in sessions.items():

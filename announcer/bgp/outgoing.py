@@ -68,7 +68,7 @@ class Terms:
         six = self.own.get(Family.IPV6)
         # Prefer a link-local IPv6 next hop: an unnumbered peer may have no route to this node's other addresses.
         candidates = (six, same) if six is not None and six.is_link_local else (same, six)
-        return next((one for one in candidates if one is not None and self._takes(family, one)), None)
+        return next((hop for hop in candidates if hop is not None and self._takes(family, hop)), None)
 
     def _takes(self, family: Family, hop: Address) -> bool:
         fits = family_of(hop) is family or (family is Family.IPV4 and self.next_hops_v6)

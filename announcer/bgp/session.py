@@ -440,7 +440,7 @@ class Session:
         if not usable:
             raise PeerError(Code.OPEN, 0, "none of the address families whose routes it is to get")
         if not usable & offered or (usable - offered and not self._offered_again):
-            self._offers.sort(key=lambda each: each != usable)
+            self._offers.sort(key=lambda offer: offer != usable)
             self._offered_again = True
             self._end("", now, notify=cease(Cease.CONFIGURATION_CHANGED))
             return

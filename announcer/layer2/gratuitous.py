@@ -190,7 +190,7 @@ class GratuitousSchedule:
     def tell_members(self, address: bytes, interface: int, *, now: float) -> None:
         """Switch a new burst to the denser schedule MEMBERS_S, unless MEMBERS_AT_ONCE addresses already use it."""
         burst = self._bursts.get(interface, {}).get(address)
-        self._for_members = {one: until for one, until in self._for_members.items() if until > now}
+        self._for_members = {member: until for member, until in self._for_members.items() if until > now}
         full = len(self._for_members) >= MEMBERS_AT_ONCE and address not in self._for_members
         if burst is not None and not full:
             self._for_members[address] = now + MEMBERS_FOR_S

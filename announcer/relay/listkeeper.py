@@ -61,7 +61,9 @@ class ListKeeper:
         One job reports this node's open connections to its neighbours again. With `measure`, another counts the
         connections that this node has recorded for other nodes.
         """
-        tables = {version: each for version, each in self._tables.items() if each.works and each.client_lists}
+        tables = {
+            version: table for version, table in self._tables.items() if table.works and table.client_lists
+        }
         if not tables:
             self._refresh_at = math.inf
         elif self._refresh_at == math.inf:

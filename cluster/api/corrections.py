@@ -63,9 +63,9 @@ class Corrections:
             self.reset()
         in_conflict = set(self.undone)
         before = {
-            key: each
-            for key, each in self._corrected.items()
-            if key in in_conflict or now - each.at < SETTLED_S
+            key: correction
+            for key, correction in self._corrected.items()
+            if key in in_conflict or now - correction.at < SETTLED_S
         }
         self._corrected = before
         due = {key for key in wrong if before.get(key, _Corrected()).times < FREE}

@@ -99,7 +99,7 @@ def parse_config(text: str) -> Config:
         try:
             communities[name] = community(value)
         except ConfigError as error:
-            if any(resembles(each[:100].lower(), ["password"]) for each in file.bgp_communities or ()):
+            if any(resembles(alias[:100].lower(), ["password"]) for alias in file.bgp_communities or ()):
                 raise ConfigError(
                     "bgp-communities: must hold communities only, such as no-export: 65535:65281; "
                     "the password there belongs to a peer"

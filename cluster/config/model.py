@@ -148,12 +148,12 @@ class Pool:
             advertisements = advertised_by(self.protocol or protocol, self.bgp_advertisements)
             protocol, by_bgp = _summary(advertisements)
         found = sorted(map(bounds, self.networks))
-        selecting = [(each, each.service_selectors) for each in advertisements]
+        selecting = [(advertisement, advertisement.service_selectors) for advertisement in advertisements]
         for name, value in {
             "advertisements": advertisements,
             "bgp_advertisements": by_bgp,
             "protocol": protocol,
-            "_protocols": frozenset(each.protocol for each in advertisements),
+            "_protocols": frozenset(advertisement.protocol for advertisement in advertisements),
             "_by_service": SelectorIndex(selecting) if any(some for _, some in selecting) else None,
             "_first": tuple(first for first, _ in found),
             "_last": tuple(accumulate((last for _, last in found), max)),
@@ -200,7 +200,9 @@ def _summary(
     advertisements: tuple[Advertisement, ...],
 ) -> tuple[PoolProtocol | Literal[""], tuple[BgpAdvertisement, ...]]:
     """Derive the values of `Pool.protocol` and `Pool.bgp_advertisements` from a pool's advertisements."""
-    by_bgp = tuple(each for each in advertisements if isinstance(each, BgpAdvertisement))
+    by_bgp = tuple(
+        advertisement for advertisement in advertisements if isinstance(advertisement, BgpAdvertisement)
+    )
     return "layer2" if len(by_bgp) < len(advertisements) else "bgp" if by_bgp else "", by_bgp
 
 

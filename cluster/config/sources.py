@@ -205,7 +205,9 @@ class Sources:
         if not self.both:
             return "resources"
         if self._all_pools is None:
-            networks = (network for each in self.resources[POOL].values() for network in networks_in(each))
+            networks = (
+                network for resource in self.resources[POOL].values() for network in networks_in(resource)
+            )
             self._all_pools = Pool("", networks=tuple(networks))
             self._needed = {source: set() for source in self._needed}
             for key in self._shown:
@@ -232,7 +234,7 @@ class Sources:
         self._had_valid |= config is not None
         if self._last != "resources":
             return reading
-        peers = tuple(_reference(PEER, each) for each in self.resources[PEER].values())
+        peers = tuple(_reference(PEER, resource) for resource in self.resources[PEER].values())
         reading = dataclasses.replace(reading, advertisements=self.verdict().advertisements, peers=peers)
         if config is not None:
             return dataclasses.replace(reading, valid=lastvalid.last_valid_of(self.resources, config))
@@ -272,7 +274,7 @@ class Sources:
         pools that were since deleted or renamed, because running speakers still announce them. The copy is also too
         old if it fails to advertise a Service's address that the currently valid resources (`valid_part`) advertise.
         """
-        networks = (network for each in self.stored.pools for network in networks_in(each))
+        networks = (network for pool in self.stored.pools for network in networks_in(pool))
         before = Pool("", networks=tuple(networks))
         for service in self._shown.values():
             from_pool = service.metadata.annotations.get(FROM_POOL) in self.resources[POOL]
@@ -319,7 +321,7 @@ class Sources:
                 "delete one of the two"
             )
         elif self.barred and (
-            lost := [key for key, each in self._shown.items() if _from_other_pool(each, found)]
+            lost := [key for key, service in self._shown.items() if _from_other_pool(service, found)]
         ):
             why = (
                 f"{few(sorted(lost))}, and IPAddressPools may not be listed: "
@@ -331,7 +333,11 @@ class Sources:
 
     def _advertised(self, config: Config) -> int:
         """Count the addresses in use that this configuration would announce."""
-        return sum(_is_advertised(config, one) for each in self._shown.values() for one in _addresses(each))
+        return sum(
+            _is_advertised(config, address)
+            for service in self._shown.values()
+            for address in _addresses(service)
+        )
 
     def _unused(self, source: Source, config_map: str) -> str:
         if source == "resources":

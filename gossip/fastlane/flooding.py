@@ -78,7 +78,7 @@ class Flooding:
             return
         partners = self._partners()
         self._direct.send([*partners, self._membership.members[declaration.node]], encode(declaration), now)
-        missing = {each.endpoint.host for each in partners}
+        missing = {partner.endpoint.host for partner in partners}
         self._declared[declaration.node] = _Declared(
             declaration.incarnation, now + _ACK_WITHIN_S, missing, send_to_all
         )
@@ -122,7 +122,7 @@ class Flooding:
         A declaration that too few gossip partners have acknowledged in time is sent directly to all members.
         """
         self._forward(now)
-        for name in [name for name, each in self._declared.items() if each.deadline <= now]:
+        for name in [name for name, declared in self._declared.items() if declared.deadline <= now]:
             declared = self._declared.pop(name)
             member = self._membership.members.get(name)
             refuted = member is not None and member.incarnation > declared.incarnation
@@ -138,7 +138,7 @@ class Flooding:
             self._direct.forward(self._partners(), queued, now)
 
     def _set_timer(self) -> None:
-        deadlines = [each.deadline for each in self._declared.values()]
+        deadlines = [declared.deadline for declared in self._declared.values()]
         if self._queued:
             deadlines.append(self._next_round)
         if deadlines:
@@ -151,4 +151,4 @@ class Flooding:
         take over addresses without probing whether they are still in use (decision 013).
         """
         found = (self._membership.members[name] for name in self._membership.partners.names())
-        return [each for each in found if is_ours(each.meta)]
+        return [member for member in found if is_ours(member.meta)]

@@ -88,7 +88,7 @@ class Monitor:
     def is_idle(self) -> bool:
         """Whether all known members are alive and have several monitors, and no recent heartbeat was lost."""
         watched = len(self._circle) == len(self._membership.members) and len(self._targets) > 1
-        return watched and all(each.echoes.reliable and not each.silent for each in self._watches.values())
+        return watched and all(watch.echoes.reliable and not watch.silent for watch in self._watches.values())
 
     def diagnostics(self, now: float) -> RingDiagnostics:
         """Return a snapshot of the monitored members' heartbeats."""
@@ -97,27 +97,31 @@ class Monitor:
         return RingDiagnostics(
             silent_since=self.silent_since(),
             without_echoes=tuple(
-                each.name for each in regular if each.echoes.filtered or self._entropy is None
+                watch.name for watch in regular if watch.echoes.filtered or self._entropy is None
             ),
-            loss_percent={name: lost for name, each in self._losses.items() if (lost := each.percent(now))},
+            loss_percent={name: lost for name, loss in self._losses.items() if (lost := loss.percent(now))},
             round_trip_ms={
                 name: round(1000 * seconds, 1)
-                for name, each in self._losses.items()
-                if (seconds := each.round_trip_s(now)) is not None
+                for name, loss in self._losses.items()
+                if (seconds := loss.round_trip_s(now)) is not None
             },
         )
 
     def path_qualities(self, now: float) -> dict[str, PathQuality]:
         """Classify the path to each permanently monitored member. Empty while all answer their ICMP echoes."""
-        regular = [each for name, each in self._watches.items() if name in self._targets]
-        if all(each.echoes.reliable for each in regular):
+        regular = [watch for name, watch in self._watches.items() if name in self._targets]
+        if all(watch.echoes.reliable for watch in regular):
             return {}
-        return {each.name: each.loss.quality(now, echoes_lost=not each.echoes.reliable) for each in regular}
+        return {
+            watch.name: watch.loss.quality(now, echoes_lost=not watch.echoes.reliable) for watch in regular
+        }
 
     def silent_since(self) -> dict[str, float]:
         """Return the time of the first missed heartbeat for each monitored member that is currently silent."""
         return {
-            name: each.first_miss_at for name, each in self._watches.items() if each.first_miss_at is not None
+            name: watch.first_miss_at
+            for name, watch in self._watches.items()
+            if watch.first_miss_at is not None
         }
 
     def circle_changed(self) -> None:
@@ -317,7 +321,7 @@ class Monitor:
         before = list(islice(self._circle.before(self._me.name), WATCHERS))
         self._targets = frozenset(before)
         self._nearest = next(iter(before), "")
-        self._losses = {name: each for name, each in self._losses.items() if not each.is_stale(now)}
+        self._losses = {name: loss for name, loss in self._losses.items() if not loss.is_stale(now)}
         # Iterate over the list, because a set's order differs between runs, and simulations must be reproducible.
         for name in before:
             self._losses[name] = self._watches.setdefault(name, Watch(name, self._losses.get(name))).loss
@@ -380,7 +384,7 @@ class Monitor:
     def _retry(self, due: float, now: float) -> None:
         """With the setting `quick`, probe each member again whose ICMP echo is still unanswered."""
         members = self._membership.members
-        for watch in [each for each in self._watches.values() if each.is_worth_a_retry]:
+        for watch in [watch for watch in self._watches.values() if watch.is_worth_a_retry]:
             member = members[watch.name]
             self._context.counters.doubts += watch.begin_silence(now)
             if not watch.quick.begun:

@@ -129,5 +129,7 @@ class Timeouts:
     def _of(self, name: str, now: float) -> tuple[Silences, Silences]:
         if name not in self._silences and len(self._silences) >= _MEMBERS_MAX:
             kept = self._silences.items()
-            self._silences = {other: both for other, both in kept if any(each.longest(now) for each in both)}
+            self._silences = {
+                other: both for other, both in kept if any(silences.longest(now) for silences in both)
+            }
         return self._silences.setdefault(name, (Silences(), Silences()))

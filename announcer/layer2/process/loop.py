@@ -265,7 +265,7 @@ class _Loop:
         # If no interface is usable, fall back to those that rp_filter blocks. On an IPv6-only node, rp_filter blocks
         # IPv4 on every interface, and a node left without interfaces could own no address.
         views = found.usable or [
-            one for one in table.views() if found.unusable[one.name] is PortState.FILTERED
+            view for view in table.views() if found.unusable[view.name] is PortState.FILTERED
         ]
         wanted = {view.index: view for view in views if self._version == 4 or has_ipv6(view)}
         for index, opened in list(self._sockets.items()):

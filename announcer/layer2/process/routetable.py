@@ -102,7 +102,8 @@ def _route(body: bytes) -> Route | None:
     if flags & _UNUSED or destination == _LINK_LOCAL:
         return None
     interface, metric, table = (
-        int.from_bytes(fields.get(each, b""), sys.byteorder) for each in (_RTA_OIF, _RTA_PRIORITY, _RTA_TABLE)
+        int.from_bytes(fields.get(attribute, b""), sys.byteorder)
+        for attribute in (_RTA_OIF, _RTA_PRIORITY, _RTA_TABLE)
     )
     interfaces = [interface] if interface else []
     hops = fields.get(_RTA_MULTIPATH, b"")

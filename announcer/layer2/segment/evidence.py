@@ -92,8 +92,8 @@ class MemberProbes:
         Each probe costs the member two frames, because its kernel replies too. So a member is probed at most once a
         second, and a live one only after it has missed two heartbeats in a row.
         """
-        self._requested = {one: at for one, at in self._requested.items() if now - at < _IN_A_ROW_S}
-        self._probed = {one: at for one, at in self._probed.items() if now - at < COUNTED_S}
+        self._requested = {member: at for member, at in self._requested.items() if now - at < _IN_A_ROW_S}
+        self._probed = {member: at for member, at in self._probed.items() if now - at < COUNTED_S}
         single = alive and name not in self._requested
         self._requested[name] = now
         if (

@@ -141,7 +141,10 @@ class GatewayProbes:
 
     def answered_broadcast(self, mac: bytes) -> bool:
         """Handle a reply to a broadcast probe. Return True if the caller must verify the sender by a unicast probe."""
-        if not self.broadcasting or sum(one != self.mac for one in self.probed) >= _GATEWAY_CANDIDATES:
+        if (
+            not self.broadcasting
+            or sum(candidate != self.mac for candidate in self.probed) >= _GATEWAY_CANDIDATES
+        ):
             return False
         self.probed.append(mac)
         self.loss.sent()

@@ -175,10 +175,11 @@ class InterfaceSelection:
             return False
         own = self._prefixes.get(view.name, ())
         if own:
-            return any(_covers(one, two) or _covers(two, one) for one in own for two in prefixes)
-        known = [one for each in self._prefixes.values() for one in each]
+            return any(_covers(ours, prefix) or _covers(prefix, ours) for ours in own for prefix in prefixes)
+        known = [prefix for remembered in self._prefixes.values() for prefix in remembered]
         return any(
-            two.version == self._version and not any(_covers(one, two) for one in known) for two in prefixes
+            prefix.version == self._version and not any(_covers(wider, prefix) for wider in known)
+            for prefix in prefixes
         )
 
     def missing(self, name: str) -> tuple[Network, ...]:

@@ -209,14 +209,18 @@ def verdict(code: bytes, chain: str = "") -> bytes:
 
 def delete_sets(kernel: Netfilter, version: int, names: Collection[str]) -> None:
     """Delete these sets, and any chain or counter with one of their names."""
-    requests = [chain_deletion(version, each) for each in names if has_chain(kernel, version, TABLE, each)]
-    requests += (Request(_DELETE_SET, version, OWN_TABLE + name(2, each)) for each in names)
+    requests = [
+        chain_deletion(version, chain_name)
+        for chain_name in names
+        if has_chain(kernel, version, TABLE, chain_name)
+    ]
+    requests += (Request(_DELETE_SET, version, OWN_TABLE + name(2, set_name)) for set_name in names)
     requests += (
         Request(
-            _DELETE_OBJECT, version, OWN_TABLE + name(2, each) + attribute(3, _COUNTER_OBJECT.to_bytes(4))
+            _DELETE_OBJECT, version, OWN_TABLE + name(2, counter) + attribute(3, _COUNTER_OBJECT.to_bytes(4))
         )
-        for each in counters(kernel, version)
-        if each in names
+        for counter in counters(kernel, version)
+        if counter in names
     )
     kernel.transaction(requests)
 
@@ -274,7 +278,7 @@ def has_set(kernel: Netfilter, version: int, set_name: str) -> bool:
 def set_sizes(kernel: Netfilter, version: int) -> dict[str, int]:
     """The declared capacity of each set in the relay's table, or 0 for a set that declares none."""
     try:
-        found = [attributes(each) for each in kernel.dump(Request(_GET_SET, version, OWN_TABLE))]
+        found = [attributes(message) for message in kernel.dump(Request(_GET_SET, version, OWN_TABLE))]
     except FileNotFoundError:
         return {}
     return {

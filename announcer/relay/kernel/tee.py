@@ -57,7 +57,9 @@ class Tee:
     def __init__(self, version: int, found: list[bytes]) -> None:
         self._version = version
         self._with_rules = dict.fromkeys(map(_chain_of, found[1:]))
-        self._chains = {each for each in self._with_rules if each.startswith((_PREFIX, _COPY_PREFIX))}
+        self._chains = {
+            chain_name for chain_name in self._with_rules if chain_name.startswith((_PREFIX, _COPY_PREFIX))
+        }
         """The names of the per-gateway TEE chains that exist in the kernel."""
 
     def script(self, text: str) -> str:
@@ -67,8 +69,14 @@ class Tee:
         table = f"{words.ip} {TABLE}"
         # Flush the chains one by one, except the TEE chains. "flush table" would empty those too, and stop relaying
         # until the next transaction.
-        others = (each for each in self._with_rules if not each.startswith((_PREFIX, _COPY_PREFIX)))
-        flush = "".join(f"add chain {table} {each}\nflush chain {table} {each}\n" for each in others)
+        others = (
+            chain_name
+            for chain_name in self._with_rules
+            if not chain_name.startswith((_PREFIX, _COPY_PREFIX))
+        )
+        flush = "".join(
+            f"add chain {table} {chain_name}\nflush chain {table} {chain_name}\n" for chain_name in others
+        )
         if f"delete table {table}\n" in text:
             self._chains = set()
         text = _DUP_BY_MAP.sub(_by_verdict_map, text.replace(f"flush table {table}\n", flush))
@@ -92,8 +100,8 @@ class Tee:
         to those chains. With `whole`, existing chains are rewritten too.
         """
         version = self._version
-        wanted = {_chain(each): _tee(each) + _DROP for each in (*gateways, _LOOPBACK[version])}
-        wanted |= {_chain(each, _COPY_PREFIX): _tee(each) for each in gateways}
+        wanted = {_chain(gateway): _tee(gateway) + _DROP for gateway in (*gateways, _LOOPBACK[version])}
+        wanted |= {_chain(gateway, _COPY_PREFIX): _tee(gateway) for gateway in gateways}
         before = self._chains
         self._chains = set(wanted)
         for chain in wanted.keys() - (set() if whole else before):
@@ -165,13 +173,13 @@ def _is_known(kernel: Netfilter, version: int, without_gateway: bytes) -> bool:
 def _declarations(version: int) -> str:
     words = WORDS[version]
     sets = ""
-    for each, key in _KEY_TYPES.items():
+    for map_name, key in _KEY_TYPES.items():
         key_type = key.format(address=words.address)
-        sets += f"\nmap tee_{each} {{ {key_type} : verdict; }}"
-        if each == _COPIED:
-            sets += f"\nmap tee_copy_{each} {{ {key_type} : verdict; }}"
-        if each not in _KEY_SETS:
-            sets += f"\nset {_key_set(each)} {{ {key_type}; }}"
+        sets += f"\nmap tee_{map_name} {{ {key_type} : verdict; }}"
+        if map_name == _COPIED:
+            sets += f"\nmap tee_copy_{map_name} {{ {key_type} : verdict; }}"
+        if map_name not in _KEY_SETS:
+            sets += f"\nset {_key_set(map_name)} {{ {key_type}; }}"
     icmp = words.icmp
     tag = f"@th,{probes.TAG_OFFSET * 8},64"
     return f"""{sets}

@@ -184,7 +184,7 @@ class Resetter:
             self._keep_running(self._select)
 
     def _select(self) -> Job:
-        while death := next((each.death for each in self._orders if self._listings[each.death]), 0):
+        while death := next((order.death for order in self._orders if self._listings[order.death]), 0):
             self._scanning = {
                 origin: ports for origin, ports in self._orders.items() if origin.death == death
             }
@@ -216,7 +216,9 @@ class Resetter:
                 yield WAITS_S[0]
                 continue
             version = next(iter(self._waiting)).version
-            batch = [each for each in itertools.islice(self._waiting, BATCH) if each.version == version]
+            batch = [
+                waiting for waiting in itertools.islice(self._waiting, BATCH) if waiting.version == version
+            ]
             for connection in batch:
                 self._under_way[connection] = self._waiting.pop(connection)
             self.jobs.start(self._reset(version, batch))
@@ -251,7 +253,10 @@ class Resetter:
                 self._prepare(version)
                 expires = monotonic() + resetrules.TIMEOUT_S
                 nftables.write(kernel, version, [_addition(left)], {})
-            ends = (each and (each.client, each.server, replies[each]) for each in self._unstopped(left))
+            ends = (
+                connection and (connection.client, connection.server, replies[connection])
+                for connection in self._unstopped(left)
+            )
             yield from keepalives.send_tracked(version, ends, attempt)
             yield wait_s
             answered = []
@@ -289,4 +294,6 @@ class Resetter:
 
 
 def _addition(connections: Iterable[Connection]) -> Change:
-    return Change(resetrules.SET, False, [], [(key, b"") for key in {each.key for each in connections}])
+    return Change(
+        resetrules.SET, False, [], [(key, b"") for key in {connection.key for connection in connections}]
+    )

@@ -27,7 +27,7 @@ UNPACKED: Final = "buckets"
 
 _ALL: Final = 2**WORD_BITS - 1
 _MOST_SLOTS: Final = WORD_BITS // min(WIDTHS)
-_WORD_MAPS: Final = tuple(f"bucket_words_{each:02}" for each in range(16))
+_WORD_MAPS: Final = tuple(f"bucket_words_{number:02}" for number in range(16))
 """The names of the nftables maps that store the packed BucketMaps.
 
 There are several, because the time for listing one map grows with the square of its size.
@@ -65,7 +65,7 @@ SETS: Final = (UNPACKED, *PACKED_SETS)
 CHAINS: Final = (
     *(f"find_{hop}" for hop in HOPS),
     "find_code",
-    *(_slot_chain(*each) for each in _SLOTS),
+    *(_slot_chain(*slot) for slot in _SLOTS),
     "find_word",
     *map(map_chain, _MAP_NUMBERS),
 )
@@ -114,7 +114,7 @@ def text(add_map_number: str) -> str:
         {by_width}
         meta priority set 0
     }}
-    {"".join(_code(*each) for each in _SLOTS).strip()}
+    {"".join(_code(*slot) for slot in _SLOTS).strip()}
     # Replaces the first bucket of a word with that word.
     chain find_word {{
         {words}

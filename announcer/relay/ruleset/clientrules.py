@@ -58,7 +58,7 @@ def name(number: int) -> str:
 
 def numbers(chains: Iterable[bytes]) -> frozenset[int]:
     """Parse the numbers of client lists from their chains' names."""
-    return frozenset(int(each[len(PREFIX) :]) for each in set(chains))
+    return frozenset(int(chain[len(PREFIX) :]) for chain in set(chains))
 
 
 def sizes(lists: Collection[int], size: int) -> dict[str, int]:
@@ -137,7 +137,7 @@ def text(words: Words, lists: Collection[int], size: int) -> str:
         {ip} saddr vmap @{MAP}
         {ip} daddr vmap @{MAP}
         drop
-    }}{"".join(_list(words, name(each), size) for each in sorted(lists))}
+    }}{"".join(_list(words, name(number), size) for number in sorted(lists))}
     """
 
 

@@ -63,7 +63,7 @@ def script(
     if inherited:
         start += indexsets.chain_removal(name)
     if keep_elements:
-        start += "".join(f"delete set {name} {each}\n" for each in outdated_sets)
+        start += "".join(f"delete set {name} {set_name}\n" for set_name in outdated_sets)
     if keep_elements and not client_lists:
         start += (
             f"add chain {name} {clientrules.ENTRY_CHAIN}\ndelete chain {name} {clientrules.ENTRY_CHAIN}\n"

@@ -152,9 +152,9 @@ def text(words: Words, tag: int = unknown.TAGS.start) -> str:
     port = f"{words.ip} daddr . meta l4proto . th dport"
     stays = f"{key} @iif_lingering", f"{port} @other_ports"
     closed = f"{words.ip} daddr @ports_listed {port} != @service_ports"
-    exempt = "".join(f"\n{each} return" for each in stays)
+    exempt = "".join(f"\n{condition} return" for condition in stays)
     begin_search = unknown.begin_search(tag)
-    begin_here = "\n".join(f"{each} {begin_search}" for each in stays)
+    begin_here = "\n".join(f"{condition} {begin_search}" for condition in stays)
 
     def send(hop: str, counter: str) -> str:
         """The nft statement that relays a packet to a neighbour node, and increments the nft counter `counter`.

@@ -53,9 +53,10 @@ def layer2_of(
         interfaces=frozenset(spec.interfaces),
         preferences=tuple(
             Preference(
-                each.weight, selector(each.preference, f"spec.preferredNodeSelectors[{number}].preference")
+                preferred.weight,
+                selector(preferred.preference, f"spec.preferredNodeSelectors[{number}].preference"),
             )
-            for number, each in enumerate(spec.preferred_node_selectors)
+            for number, preferred in enumerate(spec.preferred_node_selectors)
         ),
     )
     return Attached(made, _selected(spec, pools, labelled), spec.ip_address_pools)
@@ -106,10 +107,10 @@ def bgp_of(
 def aliases_of(resource: Resource) -> dict[str, int | LargeCommunity]:
     """Parse a Community resource into a mapping from alias to BGP community value."""
     entries = spec_of(resource, CommunitySpec).communities
-    unique((each.name for each in entries), "spec.communities")
+    unique((entry.name for entry in entries), "spec.communities")
     return {
-        each.name: _community(each.value, f"spec.communities[{number}].value")
-        for number, each in enumerate(entries)
+        entry.name: _community(entry.value, f"spec.communities[{number}].value")
+        for number, entry in enumerate(entries)
     }
 
 

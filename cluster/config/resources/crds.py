@@ -66,8 +66,8 @@ def _version(kind: Kind, name: str) -> Schema:
     )
     old = name != kind.versions[-1]
     columns = [
-        _present(name=each.name, jsonPath=each.path, type=each.type, priority=each.priority or None)
-        for each in kind.columns
+        _present(name=column.name, jsonPath=column.path, type=column.type, priority=column.priority or None)
+        for column in kind.columns
     ]
     return _present(
         name=name,
@@ -86,7 +86,7 @@ def _schema(of: inspect.Type) -> Schema:
         case inspect.Metadata():
             return _schema(of.type) | (of.extra_json_schema or {})
         case inspect.UnionType():
-            (only,) = (each for each in of.types if not isinstance(each, inspect.NoneType))
+            (only,) = (member for member in of.types if not isinstance(member, inspect.NoneType))
             return _schema(only)
         case inspect.StructType():
             return _present(

@@ -92,14 +92,14 @@ def read_resources(
     reader = _Reader(resources, secrets, nodes, last_good)
     config, applied = reader.config()
     # Errors in pools and L2Advertisements sort first, because they make the whole configuration invalid.
-    errors = tuple(sorted(reader.errors, key=lambda each: each.kind in _BGP_KINDS))
-    bgp_only = all(each.kind in _BGP_KINDS for each in errors)
+    errors = tuple(sorted(reader.errors, key=lambda error: error.kind in _BGP_KINDS))
+    bgp_only = all(error.kind in _BGP_KINDS for error in errors)
     remarks = (*reader.ignored, *reader.host_bits, *(reader.remarks if bgp_only else ()))
     config = dataclasses.replace(
         config,
-        remarks=tuple(each.line for each in remarks),
-        ignored=tuple(each.line for each in reader.ignored),
-        host_bits=tuple(each.line for each in reader.host_bits),
+        remarks=tuple(remark.line for remark in remarks),
+        ignored=tuple(remark.line for remark in reader.ignored),
+        host_bits=tuple(remark.line for remark in reader.host_bits),
     )
     found: Config | Refusal = config
     if errors:
@@ -136,8 +136,8 @@ class _Reader:
         sessions = self._peers()
         peers = self._with_next_hops(sessions, hops)
         labelled = pool_labels(written)
-        layer2 = self._each(L2_ADVERTISEMENT, lambda each: layer2_of(each, written, labelled))
-        bgp = self._each(BGP_ADVERTISEMENT, lambda each: bgp_of(each, written, aliases, labelled))
+        layer2 = self._each(L2_ADVERTISEMENT, lambda resource: layer2_of(resource, written, labelled))
+        bgp = self._each(BGP_ADVERTISEMENT, lambda resource: bgp_of(resource, written, aliases, labelled))
         self.advertisements = (*layer2.values(), *bgp.values())
         routed = self._routed(bgp, written, aliases)
         attached: dict[str, list[Advertisement]] = {name: [] for name in sorted(written)}
@@ -145,7 +145,7 @@ class _Reader:
             for name in chosen:
                 attached[name].append(advertisement)
         for name, (_, found) in routed.items():
-            attached[name] += [found[each] for each in sorted(found)]
+            attached[name] += [found[advertisement] for advertisement in sorted(found)]
         pools = tuple(
             dataclasses.replace(written[name].pool, advertisements=tuple(found))
             for name, found in attached.items()
@@ -161,11 +161,11 @@ class _Reader:
         return config, LastGood(sessions, hops, aliases, routed)
 
     def _oldest_first(self, kind: Kind) -> dict[str, Resource]:
-        found = sorted(self._resources.get(kind, {}).values(), key=lambda each: each.metadata.age)
-        return {each.metadata.name: each for each in found}
+        found = sorted(self._resources.get(kind, {}).values(), key=lambda resource: resource.metadata.age)
+        return {resource.metadata.name: resource for resource in found}
 
     def _invalid(self, kind: Kind) -> set[str]:
-        return {each.name for each in self.errors if each.kind is kind}
+        return {error.name for error in self.errors if error.kind is kind}
 
     def _each(self, kind: Kind, read: Callable[[Resource], T]) -> dict[str, T]:
         """Parse each object of a kind, and record its error or warnings.
@@ -194,28 +194,35 @@ class _Reader:
 
     def _both(self, kind: Kind, younger: str, older: str, before: str, after: str) -> None:
         """Record a conflict error on both objects. Each message is `before`, the other's kind and name, and `after`."""
-        for one, other in ((younger, older), (older, younger)):
-            self._conflict(kind, one, f"{before} {kind.name} {shown(other)}{after}")
+        for blamed, other in ((younger, older), (older, younger)):
+            self._conflict(kind, blamed, f"{before} {kind.name} {shown(other)}{after}")
 
     def _pools(self) -> dict[str, WrittenPool]:
         pools = {}
         count = 0
-        last = {name: each.pool for name, each in self._last.routed.items()}
-        for name, each in self._each(POOL, lambda one: pool_of(one, last.get(one.metadata.name))).items():
-            self.host_bits += [Finding(POOL, name, text) for text in each.host_bits]
-            if count + len(each.pool.networks) > MAX_PREFIXES:
+        last = {name: routed.pool for name, routed in self._last.routed.items()}
+        for name, written in self._each(
+            POOL, lambda resource: pool_of(resource, last.get(resource.metadata.name))
+        ).items():
+            self.host_bits += [Finding(POOL, name, text) for text in written.host_bits]
+            if count + len(written.pool.networks) > MAX_PREFIXES:
                 text = f"spec.addresses: all pools together must make at most {MAX_PREFIXES} CIDRs"
                 self.errors.append(Finding(POOL, name, text))
             else:
-                pools[name] = each
-                count = count + len(each.pool.networks)
-        for older, younger in overlaps([prefix for each in pools.values() for prefix in each.prefixes()]):
-            for one, other in ((younger, older), (older, younger)):
-                text = f"{shown(one.written)} overlaps with {shown(other.written)} of IPAddressPool {shown(other.pool)}"
+                pools[name] = written
+                count += len(written.pool.networks)
+        for older, younger in overlaps(
+            [prefix for written in pools.values() for prefix in written.prefixes()]
+        ):
+            for blamed, other in ((younger, older), (older, younger)):
+                text = (
+                    f"{shown(blamed.written)} overlaps with {shown(other.written)} "
+                    f"of IPAddressPool {shown(other.pool)}"
+                )
                 self._conflict(
                     POOL,
-                    one.pool,
-                    f"{one.path}: {text}: an address must be listed once, so shrink one of the two entries",
+                    blamed.pool,
+                    f"{blamed.path}: {text}: an address must be listed once, so shrink one of the two entries",
                 )
             del pools[younger.pool]
         return pools
@@ -259,7 +266,7 @@ class _Reader:
 
     def _peers(self) -> dict[str, Peer]:
         profiles = self._each(BFD_PROFILE, profile_of)
-        written = self._each(PEER, lambda each: peer_of(each, profiles, self._secrets))
+        written = self._each(PEER, lambda resource: peer_of(resource, profiles, self._secrets))
         known = Conflicts(session_claim, self.nodes)
         for name, peer in written.items():
             if (same := known.first(peer)) is not None:
@@ -288,7 +295,7 @@ class _Reader:
         unreadable: set[str] = set()
         # Emptying `blocks` disables the aggregation length check in `bgp_of`, where one pool's failure would reject the
         # advertisement for all pools. The loop below runs that check for each pool separately.
-        lenient = {name: each._replace(blocks=[]) for name, each in pools.items()}
+        lenient = {name: written_pool._replace(blocks=[]) for name, written_pool in pools.items()}
         labelled = pool_labels(pools)
         for name, resource in self._oldest_first(BGP_ADVERTISEMENT).items():
             try:
@@ -302,26 +309,30 @@ class _Reader:
                 else:
                     invalid[pool].add(name)
         routed = {}
-        for name, each in pools.items():
-            claim = partial(preference_claim, {network.version for network in each.pool.networks})
+        for name, written_pool in pools.items():
+            claim = partial(preference_claim, {network.version for network in written_pool.pool.networks})
             wrong = invalid[name].union(self._two_preferences(written[name], Conflicts(claim, self.nodes)))
-            last = self._last.advertisements(each) if wrong or unreadable else {}
-            wrong.update(one for one in last if one in unreadable)
-            routed[name] = Routed(each.pool, usable(written[name], wrong, last, Conflicts(claim, self.nodes)))
+            last = self._last.advertisements(written_pool) if wrong or unreadable else {}
+            wrong.update(former for former in last if former in unreadable)
+            routed[name] = Routed(
+                written_pool.pool, usable(written[name], wrong, last, Conflicts(claim, self.nodes))
+            )
         return routed
 
     def _two_preferences(
         self, written: Mapping[str, BgpAdvertisement], conflicts: Conflicts[BgpAdvertisement]
     ) -> Iterable[str]:
         """Yield the names of a pool's advertisements that conflict in localPref or asPathPrepend, and record errors."""
-        if len({each.preference for each in written.values()}) < 2:
+        if len({advertisement.preference for advertisement in written.values()}) < 2:
             return
-        for name, each in written.items():
-            conflicts.add(name, each)
+        for name, advertisement in written.items():
+            conflicts.add(name, advertisement)
         cure = " for the same routes: must be equal, or be for other peers, nodes or aggregation lengths"
-        for name, each in reversed(list(written.items())):
-            if (other := conflicts.first(each)) is not None:
-                field = "localPref" if each.localpref != written[other].localpref else "asPathPrepend"
+        for name, advertisement in reversed(list(written.items())):
+            if (other := conflicts.first(advertisement)) is not None:
+                field = (
+                    "localPref" if advertisement.localpref != written[other].localpref else "asPathPrepend"
+                )
                 text = f"spec.{field}: differs from that of {BGP_ADVERTISEMENT.name} {shown(other)}{cure}"
                 self._conflict(BGP_ADVERTISEMENT, name, text)
                 yield name
@@ -334,12 +345,18 @@ class _Reader:
         An iBGP router drops such a route, because it finds its own AS in the path.
         """
         internal = [peer for _, peer in sorted(peers.items()) if peer.internal]
-        for name, (each, _, _) in found.items():
-            if unknown := sorted(one for one in each.peers if one not in self._resources.get(PEER, {})):
+        for name, (advertisement, _, _) in found.items():
+            if unknown := sorted(
+                peer_name
+                for peer_name in advertisement.peers
+                if peer_name not in self._resources.get(PEER, {})
+            ):
                 self.remarks.append(
                     Finding(BGP_ADVERTISEMENT, name, f"spec.peers: no BGPPeer is called {few(unknown)}")
                 )
-            if each.as_path_prepend and (looped := [peer.name for peer in internal if each.goes_to(peer)]):
+            if advertisement.as_path_prepend and (
+                looped := [peer.name for peer in internal if advertisement.goes_to(peer)]
+            ):
                 text = (
                     "spec.asPathPrepend: iBGP routers drop routes with their own AS: "
                     f"leave {few(looped)} out of spec.peers"
@@ -351,7 +368,7 @@ class _Reader:
     ) -> None:
         for name in sorted(found):
             _, chosen, named = found[name]
-            if unknown := [each for each in named if each not in pools]:
+            if unknown := [pool_name for pool_name in named if pool_name not in pools]:
                 self.remarks.append(
                     Finding(kind, name, f"spec.ipAddressPools: no IPAddressPool is called {few(unknown)}")
                 )
@@ -381,8 +398,13 @@ def _idle(pool: Pool, peers: Mapping[str, Peer]) -> Iterable[str]:
     if not pool.bgp_advertisements:
         return
     recipients: Collection[Peer] = peers.values()
-    if all(each.peers for each in pool.bgp_advertisements):
-        recipients = [peers[name] for each in pool.bgp_advertisements for name in each.peers if name in peers]
+    if all(advertisement.peers for advertisement in pool.bgp_advertisements):
+        recipients = [
+            peers[name]
+            for advertisement in pool.bgp_advertisements
+            for name in advertisement.peers
+            if name in peers
+        ]
     if not recipients:
         yield "no BGPPeer gets its routes"
         return
