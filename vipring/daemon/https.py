@@ -156,7 +156,7 @@ class SecureMetrics(Collector):
     def _report(self, error: Exception, consequence: str) -> None:
         cause = leaves(error)[0]
         text = f"{type(cause).__name__}: {cause}; {consequence}"
-        if self._faults.is_new(consequence, text, time.monotonic()):
+        if self._faults.admit(consequence, text, time.monotonic()):
             log.warning("secureMetricsUnavailable", port=self._options.port, error=text)
 
     async def _open_listener(self) -> socket.socket:

@@ -122,5 +122,5 @@ class Reviewer:
             flight.ended.set()
         if result is not AuthResult.UNAVAILABLE:
             self._failures.over("reviews")
-        elif self._failures.is_new("reviews", failure, time.monotonic()):
+        elif self._failures.admit("reviews", failure, time.monotonic()):
             log.warning("metricsReviewFailed", error=failure)
