@@ -29,7 +29,6 @@ A lower value takes such a member for a conflicting host. A higher one reports a
 """
 ALARM_AGAIN_S: Final = 60.0
 """The interval at which a polled host is reported again. Each report costs a broadcast that tests for proxy ARP."""
-IPV4_BYTES: Final = 4
 
 
 class Strangers:
@@ -127,7 +126,7 @@ class Strangers:
 
         Only ARP carries them in the frame's padding, so an NDP reply without one is never a member's.
         """
-        if len(address) != IPV4_BYTES:
+        if not self._neighbours.sender.wire.loses_trailers:
             return False
         members = self._neighbours.members
         home = self._neighbours.selection.home(address)
