@@ -104,7 +104,7 @@ class Wrong(NamedTuple):
     server: str | None
 
     def __str__(self):
-        return f"{self.objects[-1]['kind']} {self.field} {self.words[:25]}"
+        return f"{self.objects[-1]['kind']} {self.field} {self.words}"
 
 
 def by_rule(tree, field, words, server=None):

@@ -1,15 +1,11 @@
 """The client and its tasks against a server in memory, in virtual time. Their timelines are in recorded/cases.txt."""
 
-import asyncio
 import errno
 import gzip
-import json
 import logging
-import selectors
 import socket
 import ssl
 import sys
-from contextlib import asynccontextmanager
 from types import SimpleNamespace
 
 import anyio
@@ -27,70 +23,14 @@ from cluster.api.watch import Deleted, Upserted
 from cluster.errors import ClusterError
 from cluster.objects import Service
 from tests.recorded import record
+from tests.unit.cluster.api.virtual import VirtualLoop, beside, body, listed, refusal
 from tests.unit.cluster.support import Halves, event, service, status
 
 PATH = "/api/v1/services"
 
 
-class VirtualLoop(asyncio.SelectorEventLoop):
-    """Its clock jumps to the next timer, whenever nothing is ready to run."""
-
-    def __init__(self):
-        self.now = 0.0
-        selector = selectors.SelectSelector()
-        select = selector.select
-
-        def jump(timeout):
-            self.now += timeout or 0
-            return select(0) if timeout is not None else select(None)
-
-        selector.select = jump
-        super().__init__(selector)
-
-    def time(self):
-        return self.now
-
-
 def note(*words):
     record(" ".join(map(str, (f"{anyio.current_time():.2f}", *words))))
-
-
-class Stream(httpx2.AsyncByteStream):
-    """A body that sends bytes, waits for a number of seconds, or raises an exception."""
-
-    def __init__(self, *parts):
-        self._parts = parts
-
-    async def __aiter__(self):
-        for part in self._parts:
-            if isinstance(part, Exception):
-                raise part
-            if isinstance(part, bytes):
-                yield part
-            else:
-                await anyio.sleep(part)
-
-
-def body(*parts, code=200, **headers):
-    parts = (json.dumps(each).encode() if isinstance(each, dict) else each for each in parts)
-    return httpx2.Response(
-        code,
-        headers={name.replace("_", "-"): value for name, value in headers.items()},
-        stream=Stream(*parts),
-    )
-
-
-def refusal(code, message="m", **headers):
-    return body({"kind": "Status", "reason": "Why", "message": message}, code=code, **headers)
-
-
-def listed(*names, more="", version=10):
-    return body(
-        {
-            "metadata": {"resourceVersion": str(version), "continue": more},
-            "items": [service(each, 1) for each in names],
-        }
-    )
 
 
 @pytest.fixture
@@ -131,23 +71,17 @@ def play(monkeypatch):
         async def main():
             async with ApiClient(Access("http://api.invalid/", **access)) as client:
                 try:
-                    note("returns", await function(client))
+                    result = await function(client)
                 except ClusterError as error:
-                    note(type(error).__name__, error, error.retry_after_s)
+                    wait = "" if error.retry_after_s is None else f"(wait {error.retry_after_s:g} s)"
+                    note(f"raises {type(error).__name__}:", error, wait)
+                else:
+                    note("ends" if result is None else f"returns {result}")
 
         monkeypatch.setattr("cluster.api.client.Transport", lambda *_: httpx2.MockTransport(answer))
         anyio.run(main, backend_options={"loop_factory": VirtualLoop})
 
     return run
-
-
-@asynccontextmanager
-async def beside(*functions):
-    async with anyio.create_task_group() as tasks:
-        for each in functions:
-            tasks.start_soon(each)
-        yield
-        tasks.cancel_scope.cancel()
 
 
 def caused(error, cause):
@@ -165,10 +99,18 @@ def get(client):
 
 
 ERRORS = [
-    httpx2.ConnectTimeout(""), httpx2.ReadTimeout(""), httpx2.WriteTimeout(""), httpx2.ConnectError(""), httpx2.ProxyError("403"), httpx2.ReadError(""), httpx2.DecodingError("odd"),
-    caused(httpx2.ConnectError("failed"), OSError(errno.EPERM, "details")), caused(httpx2.ConnectError("failed"), OSError("no number")),
-    caused(httpx2.ConnectError(""), socket.gaierror(-2, "no such name")), caused(httpx2.ConnectError(""), ssl.SSLError(1, "wrong version")),
-]  # a table  # fmt: skip
+    httpx2.ConnectTimeout(""),
+    httpx2.ReadTimeout(""),
+    httpx2.WriteTimeout(""),
+    httpx2.ConnectError(""),
+    httpx2.ProxyError("403"),
+    httpx2.ReadError(""),
+    httpx2.DecodingError("odd"),
+    caused(httpx2.ConnectError("failed"), OSError(errno.EPERM, "details")),
+    caused(httpx2.ConnectError("failed"), OSError("no number")),
+    caused(httpx2.ConnectError(""), socket.gaierror(-2, "no such name")),
+    caused(httpx2.ConnectError(""), ssl.SSLError(1, "wrong version")),
+]
 
 
 @pytest.mark.parametrize("error", ERRORS, ids=lambda error: type(error).__name__)
@@ -271,7 +213,9 @@ def test_staggered_connections(play, case):
         await anyio.sleep(2)
 
     play(
-        lambda client: Connections(client.separate, note).once(work, lambda error: note(repr(error))),
+        lambda client: Connections(client.separate, note).once(
+            work, lambda error: note(error or "connected")
+        ),
         *ATTEMPTS[case](),
     )
 
@@ -309,13 +253,8 @@ def test_events(play, case):
                 recorder.event(ObjectReference("Service", name, "d", name), "Normal", "why", "text")
                 await recorder.flush(30)
                 note(
-                    "posted",
-                    recorder.posted,
-                    "pending",
-                    recorder.pending,
-                    "dropped",
-                    recorder.dropped,
-                    recorder.last_error,
+                    f"posted {recorder.posted}, pending {recorder.pending}, dropped {recorder.dropped},",
+                    f"last error {recorder.last_error}",
                 )
                 await anyio.sleep(20)
         recorder.give_up()
@@ -331,19 +270,44 @@ def staying(*lines):
 
 SELECTED = {"label_selector": "a=b", "field_selector": "c=d"}
 REFLECTIONS = {
-    "a watch that ends": ({}, lambda: [listed("a"), body(event("ADDED", service("b", 11)), 5), listed(version=11), staying()]),
+    "a watch that ends": (
+        {},
+        lambda: [listed("a"), body(event("ADDED", service("b", 11)), 5), listed(version=11), staying()],
+    ),
     "a watch that stays silent": ({}, lambda: [(5, listed("a")), staying(), listed(), staying()]),
-    "a second list": (SELECTED, lambda: [listed("a"), staying(5, status(410, "Expired")), listed("b", more="1"), listed("c"), staying()]),
-    "a broken watch": (SELECTED, lambda: [listed("a"), body(5, DEAD), DEAD, listed(), staying(), listed(), staying()]),
-    "a broken watch in a namespace": (SELECTED | {"path": "/api/v1/namespaces/d/services"}, lambda: [listed("a"), body(5, DEAD), listed(), staying(), listed(), staying()]),
-    "a refused label selector": ({"label_selector": "a=b", "selectors_optional": True}, lambda: [refusal(414), listed("a"), staying()]),
+    "a second list": (
+        SELECTED,
+        lambda: [
+            listed("a"),
+            staying(5, status(410, "Expired")),
+            listed("b", more="1"),
+            listed("c"),
+            staying(),
+        ],
+    ),
+    "a broken watch": (
+        SELECTED,
+        lambda: [listed("a"), body(5, DEAD), DEAD, listed(), staying(), listed(), staying()],
+    ),
+    "a broken watch in a namespace": (
+        SELECTED | {"path": "/api/v1/namespaces/d/services"},
+        lambda: [listed("a"), body(5, DEAD), listed(), staying(), listed(), staying()],
+    ),
+    "a refused label selector": (
+        {"label_selector": "a=b", "selectors_optional": True},
+        lambda: [refusal(414), listed("a"), staying()],
+    ),
     "refused selectors": (SELECTED, lambda: [refusal(400), listed("a"), staying()]),
-    "refused optional selectors": (SELECTED | {"selectors_optional": True}, lambda: [refusal(500), refusal(400), refusal(400), listed("a"), staying()]),
-}  # a table  # fmt: skip
+    "refused optional selectors": (
+        SELECTED | {"selectors_optional": True},
+        lambda: [refusal(500), refusal(400), refusal(400), listed("a"), staying()],
+    ),
+}
 
 
 def kind_of(change):
-    return f"{type(change).__name__} {change.obj.metadata.name if isinstance(change, Upserted | Deleted) else ''}"
+    name = change.obj.metadata.name if isinstance(change, Upserted | Deleted) else ""
+    return f"{type(change).__name__} {name}"
 
 
 @pytest.mark.parametrize("case", REFLECTIONS)
@@ -360,10 +324,12 @@ def test_lists_and_watches(play, case):
             "before_relist": before_relist,
         }
         reflector = Reflector(client, item=Service, rng=Halves(0), **{"path": PATH} | callbacks | options)
-        note("synced", reflector.synced, reflector.restore_suspected)
+        assert (reflector.synced, reflector.restore_suspected) == (False, False)
         async with beside(lambda: reflector.run(lambda change: note(kind_of(change)))):
             await anyio.sleep(600 if "silent" in case else 30)
-        return sorted(reflector.store), reflector.synced, reflector.restore_suspected, reflector.last_error
+        assert (reflector.synced, reflector.last_error) == (True, None)
+        assert reflector.restore_suspected, "etcd could be restored while the reflector is stopped"
+        return sorted(reflector.store)
 
     play(reflect, *answers())
 
@@ -392,12 +358,16 @@ LOGINS = {
     "a certificate": ({}, [], {"cert_file": "cert", "key_file": "key"}),
     "tokens": ({}, [], {"tokens": ["Bearer a", "Bearer b", None]}),
     "nothing": ({}, [], {}),
-    "no program": ({"command": "login", "installHint": "Install\nit."}, ["other", "[Errno 2] No such file: login"], {}),
+    "no program": (
+        {"command": "login", "installHint": "Install\nit."},
+        ["other", "[Errno 2] No such file: login"],
+        {},
+    ),
     "no program and no hint": ({"command": "login"}, ["[Errno 2] No such file: login"], {}),
     "no other file": ({"command": "login"}, ["login fails", "[Errno 2] No such file: other"], {}),
     "no file of a provider": ({}, ["[Errno 2] No such file"], {}),
     "an exception": ({}, [], {"error": ValueError("two\nlines")}),
-}  # a table  # fmt: skip
+}
 
 
 @pytest.mark.parametrize("case", LOGINS)
@@ -421,10 +391,12 @@ def test_logins_by_a_plugin(case, monkeypatch):
     )
     try:
         token, *files = plugin_login("config", "lab", plugin)
-        record(
-            files,
-            token and [token.current(), token.refresh(), token.current(), token.refresh(), token.current()],
-        )
+        record(f"certificate and key: {files}")
+        if token:
+            record(f"token {token.current()}")
+            for _ in range(2):
+                renewed = token.refresh()
+                record(f"{'renewed' if renewed else 'not renewed'}: token {token.current()}")
     except ClusterError as error:
         record(error)
     assert logging.getLogger().handlers == handlers
@@ -479,21 +451,31 @@ def test_work_that_is_done_ends_the_attempts_that_hang(play):
     play(lambda client: Connections(client.separate, str).once(get), (50, body(b"")), body(b""), body(b""))
 
 
-def test_a_flood_of_events_is_paced_and_a_failed_one_goes_last(play):
+@pytest.mark.parametrize(
+    ("failures", "times", "namespaces"),
+    [
+        (0, [0] * 50 + [0.05, 0.1, 0.15], ["first"] + ["d"] * 52),
+        (1, [0] + [0.25] * 50 + [0.3, 0.35, 0.4], ["first"] + ["d"] * 52 + ["first"]),
+    ],
+    ids=["accepted", "the first fails"],
+)
+def test_a_flood_of_events_is_paced_and_a_failed_one_goes_last(
+    play, failures, times, namespaces, monkeypatch
+):
     async def flood(client):
         recorder = EventRecorder(client, component="speaker", rng=Halves(0))
         for number in range(53):
-            recorder.event(
-                ObjectReference("Service", "a", "late" if number == 0 else "d", str(number)),
-                "Normal",
-                "why",
-                "text",
-            )
+            about = ObjectReference("Service", "a", "first" if number == 0 else "d", str(number))
+            recorder.event(about, "Normal", "why", "text")
         async with beside(recorder.run):
             await recorder.flush(30)
 
-    play(flood, *(body({}) for _ in range(53)))
-    play(flood, refusal(500), *(body({}) for _ in range(53)))
+    noted = []
+    monkeypatch.setattr(f"{__name__}.note", lambda *words: noted.append((anyio.current_time(), words)))
+    play(flood, *(refusal(500) for _ in range(failures)), *(body({}) for _ in range(53)))
+    posts = [(at, words[1]) for at, words in noted if words[0] == "POST"]
+    assert [at for at, _ in posts] == pytest.approx(times)
+    assert [path for _, path in posts] == [f"/api/v1/namespaces/{name}/events" for name in namespaces]
 
 
 def test_a_long_list_lets_other_tasks_run(play, monkeypatch):

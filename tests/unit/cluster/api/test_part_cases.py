@@ -2,9 +2,12 @@
 
 import json
 import random
+import re
 import ssl
+from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
+from typing import NamedTuple
 
 import msgspec
 import pytest
@@ -23,26 +26,34 @@ from cluster.api.kubeconfig import context_names, kubeconfig_access, kubeconfig_
 from cluster.api.proxies import proxy_of_environment
 from cluster.api.relisting import RelistSlot
 from cluster.api.tls import ClientTls, client_context
-from cluster.api.watch import Deleted, ListWatch, Upserted
+from cluster.api.watch import Deleted, ListWatch, OpenWatch, RequestPage, Trouble, Upserted
 from cluster.errors import ApiError, ClusterError, CredentialsError, UnreachableError
 from cluster.objects import Service
 from tests.recorded import record
 from tests.unit.cluster.support import Halves, bookmark, event, page, service, status
 
 
+class Step(NamedTuple):
+    """An input of `ListWatch`, and what the recorded story calls it."""
+
+    title: str
+    apply: Callable[[ListWatch, float], None]
+
+
 def listed(*names, version=10, more=""):
-    return lambda core, now: core.receive_page(
-        page(version, *(service(each, 1) for each in names), more=more), now
-    )
+    answer = page(version, *(service(name, 1) for name in names), more=more)
+    title = f"page [{', '.join(names)}] at version {version!r}{', more follow' if more else ''}"
+    return Step(title, lambda core, now: core.receive_page(answer, now))
 
 
-def sends(*lines):
-    return lambda core, now: core.receive_data(b"".join(lines), now)
+def sends(title, *lines):
+    return Step(title, lambda core, now: core.receive_data(b"".join(lines), now))
 
 
-def fails(code=0, **more):
+def fails(code=0):
     error = ApiError(code, "Why", "m") if code else UnreachableError("no answer")
-    return lambda core, now: core.request_failed(error, now, expired=code == 410, **more)
+    title = f"status {code}" if code else "no answer"
+    return Step(title, lambda core, now: core.request_failed(error, now))
 
 
 def read(raw):
@@ -50,66 +61,132 @@ def read(raw):
     return None if found.spec.type == "Other" else found
 
 
-OPENS = ListWatch.watch_opened
-ENDS = ListWatch.watch_ended
-RETURNS = ListWatch.server_returned
-DUE = "the next deadline"
+OPENS = Step("the watch opens", ListWatch.watch_opened)
+ENDS = Step("the watch ends", ListWatch.watch_ended)
+RETURNS = Step("another watch recovers", ListWatch.server_returned)
+DUE = Step("the timer fires", ListWatch.handle_timer)
+GONE = sends("error event 410", status(410, "Other"))
+BROKEN = sends("error event 500", status(500, "Why"))
+BOOKMARK = sends("bookmark 11", bookmark(11))
 WATCHING = [listed("a", "b"), OPENS]
-GONE = sends(status(410, "Other"))
-BROKEN = sends(status(500, "Why"))
+RESUMES = [DUE, listed(), OPENS]
+"""After a pause, the server's version is compared, and the watch opens again."""
+RELISTS = [DUE, listed("a"), OPENS]
+UNANSWERED = [fails(), DUE]
+FORBIDDEN = [fails(403), DUE]
+# A number among the steps is a pause in seconds.
 STORIES = {
-    "the server returns": [fails(), DUE, fails(), DUE, fails(), DUE, fails(), DUE, fails(), DUE, fails(), DUE, fails(), RETURNS, 1, RETURNS, DUE, RETURNS],
-    "refusals do not wait for the server": [*WATCHING, *[fails(403), DUE] * 6, fails(403), RETURNS],
-    "pages fail": [listed("a", more="1"), fails(), DUE, fails(), DUE, listed("b", more="2"), *[fails(), DUE] * 7, listed("c", version="")],
-    "410 twice, and again later": [*WATCHING, GONE, DUE, listed("a"), OPENS, sends(status(0, "Gone")), DUE, listed("a"), OPENS, sends(bookmark(11)), GONE],
-    "two errors at one version": [*WATCHING, BROKEN, DUE, listed(), OPENS, BROKEN, DUE, listed("a"), OPENS, sends(bookmark(11)), BROKEN],
-    "a healthy watch forgets errors": [*WATCHING, fails(), DUE, listed(), OPENS, fails(), DUE, listed(), OPENS, 10, ENDS, DUE, listed(), OPENS, fails(), DUE, listed(), OPENS, 10, fails()],
-    "a healthy watch forgets a failure at its version": [*WATCHING, BROKEN, DUE, listed(), OPENS, 10, ENDS, DUE, listed(), OPENS, BROKEN, DUE],
-    **{f"a watch ends after {each} s": [*WATCHING, fails(), DUE, listed(), OPENS, each, ENDS] for each in (5, 296)},
-    "the server returns twice": [*[fails(), DUE] * 6, fails(), RETURNS, RETURNS, DUE, listed("a"), OPENS, *[fails(403), DUE] * 6, fails(403), RETURNS],
-    "a list without a version is fetched anew": [listed("a", more="1"), listed("b", version=""), DUE, listed("c")],
-    "an event at the version of its object": [*WATCHING, sends(event("DELETED", service("a", 1)))],
-    "watches end on time": [*WATCHING, 291, ENDS, listed(), OPENS, sends(bookmark(11)), 1, sends(event("ADDED", service("c", 12))), 290, ENDS],
-    "a line is cut": [*WATCHING, sends(b'{"type"'), fails(), DUE, listed(), OPENS, sends(bookmark(11))],
-    "events that are old or not wanted": [*WATCHING, sends(event("MODIFIED", service("a", 12)), event("DELETED", service("a", 11)), event("MODIFIED", service("b", 13, type="Other")))],
-    "versions that are no numbers": [*WATCHING, fails(), DUE, listed(version="abc")],
-    "a restore": [*WATCHING, fails(), DUE, fails(), DUE, listed(version=5), DUE, listed("a", version=5)],
-}  # a table  # fmt: skip
+    "the server returns": [*UNANSWERED * 6, fails(), RETURNS, 1, RETURNS, DUE, RETURNS],
+    "refusals do not wait for the server": [*WATCHING, *FORBIDDEN * 6, fails(403), RETURNS],
+    "pages fail": [
+        listed("a", more="1"),
+        *UNANSWERED * 2,
+        listed("b", more="2"),
+        *UNANSWERED * 7,
+        listed("c", version=""),
+    ],
+    "410 twice, and again later": [
+        *WATCHING,
+        GONE,
+        *RELISTS,
+        sends("error event Gone without a code", status(0, "Gone")),
+        *RELISTS,
+        BOOKMARK,
+        GONE,
+    ],
+    "two errors at one version": [*WATCHING, BROKEN, *RESUMES, BROKEN, *RELISTS, BOOKMARK, BROKEN],
+    "a healthy watch forgets errors": [
+        *WATCHING,
+        *[fails(), *RESUMES] * 2,
+        *[10, ENDS, *RESUMES],
+        *[fails(), *RESUMES],
+        *[10, fails()],
+    ],
+    "a healthy watch forgets a failure at its version": [
+        *WATCHING,
+        *[BROKEN, *RESUMES],
+        *[10, ENDS, *RESUMES],
+        *[BROKEN, DUE],
+    ],
+    "a watch ends after 5 s": [*WATCHING, fails(), *RESUMES, 5, ENDS],
+    "a watch ends after 296 s": [*WATCHING, fails(), *RESUMES, 296, ENDS],
+    "the server returns twice": [
+        *UNANSWERED * 6,
+        *[fails(), RETURNS, RETURNS, *RELISTS],
+        *FORBIDDEN * 6,
+        *[fails(403), RETURNS],
+    ],
+    "a list without a version is fetched anew": [
+        listed("a", more="1"),
+        listed("b", version=""),
+        DUE,
+        listed("c"),
+    ],
+    "an event at the version of its object": [
+        *WATCHING,
+        sends("a is deleted", event("DELETED", service("a", 1))),
+    ],
+    "watches end on time": [
+        *WATCHING,
+        *[301, ENDS, listed(), OPENS],
+        BOOKMARK,
+        *[149, sends("c is added", event("ADDED", service("c", 12)))],
+        *[149, ENDS],
+    ],
+    "a line is cut": [*WATCHING, sends("half a line", b'{"type"'), fails(), *RESUMES, BOOKMARK],
+    "events that are old or not wanted": [
+        *WATCHING,
+        sends("a changes at version 12", event("MODIFIED", service("a", 12))),
+        sends("a is deleted at version 11", event("DELETED", service("a", 11))),
+        sends("b gets a type that is not wanted", event("MODIFIED", service("b", 13, type="Other"))),
+    ],
+    "versions that are no numbers": [*WATCHING, *UNANSWERED, listed(version="abc")],
+    "a restore": [*WATCHING, *UNANSWERED * 2, listed(version=5), DUE, listed("a", version=5)],
+}
 
 
 def told(output):
-    return (
-        f"{type(output).__name__} {output.obj.metadata.name}"
-        if isinstance(output, Upserted | Deleted)
-        else output
-    )
+    match output:
+        case Upserted() | Deleted():
+            return f"{type(output).__name__} {output.obj.metadata.name}"
+        case RequestPage(version_only=True):
+            return f"ask for the version (limit {output.limit})"
+        case RequestPage():
+            page_name = f"page {output.continue_token!r}" if output.continue_token else "the first page"
+            return f"ask for {page_name} (limit {output.limit})"
+        case OpenWatch():
+            return f"watch from {output.resource_version} for {output.timeout_s} s"
+        case Trouble():
+            return f"Trouble ({output.error}; status {output.status}, retry in {output.retry_s:g} s)"
+        case _:
+            return type(output).__name__
 
 
 @pytest.mark.parametrize("story", STORIES)
 def test_lists_and_watches(story):
     core = ListWatch(Service, rng=Halves(0), limit=5, read=read)
     now = 0.0
-    core.start()
-    for step in STORIES[story]:
-        if step is DUE:
-            now = core.next_deadline() or now
-            core.handle_timer(now)
-        elif callable(step):
-            step(core, now)
-        else:
+    for step in [Step("start", lambda core, _: core.start()), *STORIES[story]]:
+        if isinstance(step, int):
             now += step
-        record(
-            f"{now:g}: {', '.join(str(told(each)) for each in core.take_outputs())}; next {core.next_deadline()}"
-        )
+            continue
+        if step is DUE:
+            now = core.next_deadline()
+        step.apply(core, now)
+        outputs = core.take_outputs()
+        results = [told(output) for output in outputs]
+        if core.next_deadline() is not None:
+            results.append(f"timer at {core.next_deadline():g}")
+        record(f"{now:g} s, {step.title}: {', '.join(results) or 'nothing'}")
 
 
 def test_the_watch_overrules_partial_lists():
     core = ListWatch(Service, rng=Halves(0))
     core.start()
-    listed("a", "b", "c", "z")(core, 0)
+    listed("a", "b", "c", "z").apply(core, 0)
     core.watch_opened(0)
     parts = [core.begin_part(), core.begin_part()]
-    sends(event("DELETED", service("a", 11)), event("MODIFIED", service("b", 12)))(core, 0)
+    core.receive_data(event("DELETED", service("a", 11)) + event("MODIFIED", service("b", 12)), 0)
     for part, names in zip((*parts, parts[0]), ("ad", "ad", "e"), strict=True):
         core.end_part(
             part, lambda each: each.metadata.name < "z", page(10, *(service(each, 1) for each in names)).items
@@ -128,9 +205,11 @@ def test_a_page_is_decoded_in_steps(monkeypatch):
     *pauses, found = wire.decode_in_batches(
         json.dumps({"metadata": {}, "items": items}).encode(), read, "list"
     )
-    record(
-        len(pauses), [each.metadata.name for each in found.items], *found.skipped, wire.next_limit(found, 250)
-    )
+    (skipped,) = found.skipped
+    assert len(pauses) == 3
+    assert [item.metadata.name for item in found.items] == list("abcde")
+    assert (skipped.key, skipped.error.partition(":")[0]) == ("", "object without a name")
+    assert wire.next_limit(found, 250) == 21
 
 
 def test_a_page_with_deeply_nested_managed_fields_is_read_without_them():
@@ -159,18 +238,21 @@ def test_events_take_turns_by_reason_and_lost_ones_are_named_once():
     assert [post(0) for _ in range(3)] == ["Create a", "Create c", "Create b"]
     add("c", "y")
     assert post(KNOWN_FOR_S) == "Create c"
-    for names in ("abc", "d"):
+    for names, count, named in (("abc", 3, "d/a, d/b, c"), ("d", 1, "d/d")):
         for name, reason in zip(names, "xxy", strict=False):
             add(name, reason, namespace="" if name == "c" else "d")
         queue.give_up()
         lost = queue.take_lost()
-        record(f"{lost.count} {lost} {len(queue)}")
+        assert (lost.count, str(lost), len(queue)) == (count, named, 0)
 
 
 def test_the_pauses_between_corrections():
     corrections = Corrections(Halves(0))
     wrong = ["b", "a"]
-    record(*(f"{now} {due}" for now in range(0, 4000, 10) if (due := corrections.select(wrong, now))))
+    for now in range(0, 4000, 10):
+        due = corrections.select(wrong, now)
+        if due:
+            record(f"{now} s: correct {' and '.join(due)}")
 
 
 @pytest.mark.parametrize(("few_clients", "spread_s"), [(True, 1), (False, 10)])
@@ -256,12 +338,9 @@ def outcome(function, folder):
 )
 def test_unusable_certificates_are_named(files, tmp_path):
     given = {name: tmp_path / each if name.endswith("file") else each for name, each in files.items()}
+    message = outcome(lambda: ClientTls(verify=False, **given), tmp_path)
     # OpenSSL's own words differ between its versions.
-    record(
-        outcome(lambda: ClientTls(verify=False, **given), tmp_path)
-        .partition("[SSL")[0]
-        .partition("PEM_LIB")[0]
-    )
+    record(re.sub(r"(\[SSL|PEM_LIB).*", "<OpenSSL's reason>", message))
 
 
 def test_tokens_that_cannot_be_renewed(tmp_path):
@@ -274,20 +353,32 @@ def test_a_pod_has_both_variables(name, tmp_path):
         in_cluster_access({f"KUBERNETES_SERVICE_{name}": "1"}, tmp_path)
 
 
-KUBECONFIGS = [
-    ({}, {}), ({"server": "http://a:0"}, {}), ({"server": "a:1", "tls-server-name": "b"}, {"token": "t", "exec": {"command": "x"}}), ({"server": "a:1/path"}, {}),
-    ({"server": "https://a", "certificate-authority-data": "YQ==", "insecure-skip-tls-verify": True}, {}),
-    *(({"server": "https://a", "insecure-skip-tls-verify": True}, user) for user in (
-        {"username": "u", "client-certificate": "gone"}, {"as-uid": "1"}, {"as-user-extra": {"a": ["b"]}}, {"as": "u", "as-groups": ["a\n"]}, {"as": "u"},
-        {"auth-provider": {"name": "x"}}, {"exec": {"command": "x"}, "client-certificate": "ignored"},
-    )),
-]  # a table  # fmt: skip
+INSECURE = {"server": "https://a", "insecure-skip-tls-verify": True}
+KUBECONFIGS = {
+    "no server": ({}, {}),
+    "port 0": ({"server": "http://a:0"}, {}),
+    "a login without TLS": (
+        {"server": "a:1", "tls-server-name": "b"},
+        {"token": "t", "exec": {"command": "x"}},
+    ),
+    "a path without a scheme": ({"server": "a:1/path"}, {}),
+    "a CA without verification": (INSECURE | {"certificate-authority-data": "YQ=="}, {}),
+    "a missing certificate": (INSECURE, {"username": "u", "client-certificate": "gone"}),
+    "as-uid alone": (INSECURE, {"as-uid": "1"}),
+    "as-user-extra alone": (INSECURE, {"as-user-extra": {"a": ["b"]}}),
+    "a group with a line break": (INSECURE, {"as": "u", "as-groups": ["a\n"]}),
+    "impersonation": (INSECURE, {"as": "u"}),
+    "an auth-provider": (INSECURE, {"auth-provider": {"name": "x"}}),
+    "a plugin before a certificate": (INSECURE, {"exec": {"command": "x"}, "client-certificate": "ignored"}),
+}
 
 
-@pytest.mark.parametrize(("cluster", "user"), KUBECONFIGS)
-def test_kubeconfigs(cluster, user, tmp_path, monkeypatch):
+@pytest.mark.parametrize("case", KUBECONFIGS)
+def test_kubeconfigs(case, tmp_path, monkeypatch):
+    cluster, user = KUBECONFIGS[case]
     monkeypatch.setattr(
-        "cluster.api.kubeconfig.plugin_login", lambda *given: (StaticToken(f"of-{len(given[2])}", ""), "", "")
+        "cluster.api.kubeconfig.plugin_login",
+        lambda *given: (StaticToken("of-a-program" if given[2] else "of-a-provider", ""), "", ""),
     )
     entries = {
         "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}, None],
@@ -300,12 +391,9 @@ def test_kubeconfigs(cluster, user, tmp_path, monkeypatch):
     def access():
         found = kubeconfig_access([file], "a")
         return (
-            found.server,
-            found.namespace,
-            bool(found.tls),
-            found.token and found.token.current(),
-            found.server_name,
-            found.headers,
+            f"server {found.server}, namespace {found.namespace}, TLS {bool(found.tls)}, "
+            f"token {found.token and found.token.current()}, server name {found.server_name}, "
+            f"headers {dict(found.headers)}"
         )
 
     record(outcome(access, tmp_path))

@@ -306,7 +306,7 @@ CASES = [
 ]  # a table
 
 
-@pytest.mark.parametrize(("text", "words", "path", "allowed"), CASES, ids=[case[1][:40] for case in CASES])
+@pytest.mark.parametrize(("text", "words", "path", "allowed"), CASES, ids=[case[1] for case in CASES])
 def test_refusal_names_field_and_allowed_values(text: str, words: str, path: str, allowed: str) -> None:
     with pytest.raises(ConfigError) as caught:
         parse_config(text)
