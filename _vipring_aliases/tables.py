@@ -321,7 +321,7 @@ NAMES = {
         "Reach": "speaker.ring.unreachable:Reachability",
         "Outsider": "speaker.ring.unreachable:UnreachableSpeaker",
         "Reach.in_vain": "speaker.ring.unreachable:Reachability.failed",
-        "Reach.line": "speaker.ring.unreachable:Reachability.report",
+        "Reach.line": "speaker.ring.unreachable:Reachability.take_report",
     },
     "speaker.relay.neighbours": {"Neighbours": "speaker.relay.probing.nodeprobes:NodeProbes"},
     "speaker.relay.witnesses": {"Witnesses": "speaker.relay.probing.podprobes:PodProbes"},
