@@ -142,7 +142,8 @@ def application(pages: Pages) -> Starlette:
             params = {name: value for name, value in request.query_params.items() if name in STATUS_PARAMS}
             cache = briefs if params.get("view") == BRIEF else kept
             name = f"status?{urlencode(params)}"
-            if (body := cache.fresh(name)) is None:
+            cache.drop_expired()
+            if (body := cache.cached(name)) is None:
                 prepare = pages.prepare_status
                 body = await cache.get(name, await prepare(params) if prepare else partial(build, params))
             return _Page(body, media_type="application/json")
@@ -237,16 +238,20 @@ class PageCache:
         self._bodies: dict[str, tuple[float, bytes]] = {}
         self._rests_until = 0.0
 
-    def fresh(self, page: str) -> bytes | None:
-        """Return a page's cached body, or None unless it was built within the last `kept_s` seconds."""
+    def drop_expired(self) -> None:
+        """Forget the bodies that were built more than `kept_s` seconds ago."""
         now = time.monotonic()
         self._bodies = {name: kept for name, kept in self._bodies.items() if now < kept[0]}
+
+    def cached(self, page: str) -> bytes | None:
+        """Return a page's cached body, or None. Call `drop_expired` first."""
         return self._bodies[page][1] if page in self._bodies else None
 
     async def get(self, page: str | None, build: Build) -> bytes:
         """Return a page's body from the cache, or else build it. If `page` is None, the body is not cached."""
         async with self._lock:
-            if page is not None and (body := self.fresh(page)) is not None:
+            self.drop_expired()
+            if page is not None and (body := self.cached(page)) is not None:
                 return body
             await anyio.sleep(max(0.0, self._rests_until - time.monotonic()))
             began = time.monotonic()

@@ -89,15 +89,17 @@ class Rendered(NamedTuple):
         speaker, controller = workloads(rest, namespace)
 
         def take(*refs: Ref) -> list[Tree]:
-            return [rest.pop(ref) for ref in refs]
+            trees = [rest[ref] for ref in refs]
+            for ref in refs:
+                del rest[ref]
+            return trees
 
         found = MetalLB(rest.pop(speaker.ref), rest.pop(controller.ref), generations=generations(cluster))
         found.status_protocols = status_protocols(cluster, speaker)
         found.rbac = take(*of_kind(rest, *ROLES, *BINDINGS))
         # Use the manifest's CRDs. If it has none, keep those that are in the cluster.
-        found.crds = take(*(ref for ref in CRDS if ref in rest and ref != OLD_POOLS)) or [
-            bare(cluster[ref]) for ref in CRDS if ref in cluster
-        ]
+        own_crds = take(*(ref for ref in CRDS if ref in rest and ref != OLD_POOLS))
+        found.crds = own_crds or [bare(cluster[ref]) for ref in CRDS if ref in cluster]
         found.webhooks = take(*webhooks(rest, namespace))
         found.frr_daemons = take(*(ref for ref in of_kind(rest, "DaemonSet") if FRR_K8S in ref.name))
         found.leftovers = list(rest.values())

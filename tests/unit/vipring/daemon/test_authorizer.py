@@ -106,7 +106,8 @@ def test_a_flood_does_not_lock_out_the_next_token_of_a_known_address(reviews_end
     ask(authorizer, GOOD, 0.0, AuthResult.ALLOWED)
     for number in range(100):
         token = b"%d" % number
-        if authorizer.request(token, f"198.18.1.{number}", 30.0) is Review.START and reviews_end:
+        answer = authorizer.request(token, f"198.18.1.{number}", 30.0)
+        if answer is Review.START and reviews_end:
             authorizer.finish_review(token, AuthResult.UNAUTHENTICATED, 30.0)
     assert authorizer.request(b"rotated", "198.18.0.2", 30.0) is AuthResult.THROTTLED
     found = [authorizer.request(b"rotated %d" % number, PROMETHEUS, 30.0) for number in range(9)]
