@@ -192,7 +192,7 @@ def _without_finding(key: str, snapshot: Snapshot) -> str:
     if (leader := snapshot.leader()) is None:
         why = next(
             (controller.silence for controller in snapshot.controllers if controller.silence),
-            "none is at work",
+            "none is the leader",
         )
         return f"the controller's reason is unknown: {why}"
     if key in leader.pending:

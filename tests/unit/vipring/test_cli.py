@@ -155,7 +155,7 @@ def test_explain_says_what_is_missing(
         result = runner.invoke(app, ["explain", "nginx", "--url", url])
     assert result.exit_code == 1
     assert words in result.output
-    assert "the last good one is in force" not in result.output
+    assert "the last valid configuration is in force" not in result.output
 
 
 def test_a_mac_address_has_no_emoji_in_it() -> None:
@@ -173,7 +173,7 @@ def test_explain_warns_of_a_stale_configuration_and_a_lost_api() -> None:
     with serving(body) as url:
         result = runner.invoke(app, ["explain", "nginx", "--url", url])
     assert (
-        "the last good one is in force until the speakers restart; what is wrong: pool lan overlaps"
+        "the last valid configuration is in force until the speakers restart; what is wrong: pool lan overlaps"
         in result.output
     )
     assert "ApiServerUnreachable: node n1" in result.output

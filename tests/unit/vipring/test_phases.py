@@ -77,7 +77,7 @@ PHASES = (
     Phase(
         State.CONFLICTED,
         Reason.STRANGER_ANSWERS,
-        "not announcing: conflicted: something that is no speaker of this ring answers for it, "
+        "not announcing: conflicted: a machine that is not a speaker of this ring answers for it, "
         "answered by MAC 02:00:00:00:00:aa, since",
         mac=MAC,
     ),

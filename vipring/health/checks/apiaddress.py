@@ -138,7 +138,7 @@ def _needed_to_start(seen: Inspection, address: Address) -> Iterator[Finding]:
         yield finding(
             "ApiAddressNeededToStart",
             f"address {address}",
-            f"control-plane nodes use it by {few(sorted(users))}, so after a power failure they would wait for ever",
+            f"control-plane nodes need it to start, because it is named in {few(sorted(users))}; after a power failure, they would wait for ever",
             "Point those objects at each node's own API server, or leave this address to kube-vip or keepalived "
             "and give vipring another one.",
         )
@@ -154,7 +154,7 @@ def _unknown_host(host: str, objects: Sequence[str], address: Address) -> Findin
         )
     return not_checked(
         what,
-        f"this machine cannot resolve {shown(host)}, which they use by {few(objects)}",
+        f"this machine cannot resolve {shown(host)}, which is named in {few(objects)}",
         f"Resolve that name on a control-plane node. If it leads to {address}, give vipring another address.",
     )
 

@@ -55,7 +55,7 @@ def check_lost_rules(snapshot: Snapshot) -> Iterator[Finding]:
         effect = (
             "no other node can take over its addresses"
             if any(waits[node].keeps_addresses for node in nodes)
-            else "it leaves its addresses to other nodes, where they can announce them"
+            else "other nodes take over its addresses if they can"
         )
         yield of_nodes(
             "KubeProxyRulesLost",

@@ -42,7 +42,7 @@ def _condition(snapshot: Snapshot, controller: Controller, *, down: bool) -> Con
         if status.ready:
             return Condition("leader" if status.at_work else "standby")
         starting = is_ending(snapshot, pod) or snapshot.age_s(pod.changed) < WAITING_S
-        return Condition("starting" if starting else "notReady", "it has not read everything yet")
+        return Condition("starting" if starting else "notReady", "it is still loading objects from the API server")
     return unanswered(snapshot, pod, controller.silence, down=down)
 
 
@@ -90,7 +90,7 @@ def _absent(snapshot: Snapshot, known: dict[str, Condition]) -> Finding:
     namespace = snapshot.namespace
     cause = f"none runs, so {_NO_ADDRESS}"
     if not pods:
-        remedy = f"Give the controller's Deployment in namespace {namespace} at least one replica. If it has, correct what the Event FailedCreate in `kubectl describe replicaset -n {namespace}` names."
+        remedy = f"Give the controller's Deployment in namespace {namespace} at least one replica. If it already has one, correct the error in the Event FailedCreate, which `kubectl describe replicaset -n {namespace}` shows."
         return finding("ControllerAbsent", "the controller", cause, remedy)
     names = [pod.name for pod in pods]
     first = next((pod for pod in pods if known[pod.name].state != "down"), pods[0])
@@ -199,7 +199,7 @@ def _fault(difference: Difference) -> str:
 def restart_controller(snapshot: Snapshot) -> str:
     """Return the advice to restart a leader with a stale cache, since a new leader lists all Services again."""
     if (pod := snapshot.leader_pod()) is None:
-        return "bring a controller to work"
+        return "make sure that a controller runs and becomes the leader"
     return f"restart the controller with `kubectl delete pod -n {snapshot.namespace} {pod.name}`"
 
 
@@ -207,4 +207,4 @@ def why_no_leader(standby: ControllerStatus) -> str:
     """Explain why no controller is the leader, using a standby controller's status."""
     waiting = standby.blocked or f"one takes the Lease over within about {TIMERS.duration_s} s"
     why = standby.api_errors.get("leases", waiting)
-    return f"no controller is at work: {shown(why, 500)}"
+    return f"no controller is the leader: {shown(why, 500)}"

@@ -272,7 +272,7 @@ class _Evidence:
         if not arrives:
             return None
         suspected = nodes if failed.opened else tuple(sorted({failed.node, *nodes}))
-        cause = "{} is spread, and the NodePorts do not show on which node its connections end"
+        cause = "connections to {} fail, but it is spread, and the NodePorts do not show which node is at fault"
         return _Fault(service, cause, (*known, *_NOT_FORWARDED), suspected=suspected)
 
 
@@ -294,7 +294,7 @@ def _of_owner(failed: Connection, suspects: tuple[Suspect, ...], *, arrives: boo
         cause += f"; the NodePort on {node} {'works' if failed.node_outcome == 'connected' else 'fails too'}"
     if arrives:
         return _Fault(f"node {node}", cause, suspects, (node,))
-    cause += f"; no other owner shows whether this machine reaches pool {failed.pool}"
+    cause += f"; no connection to pool {failed.pool} opened, so this machine may not reach the pool at all"
     return _Fault(f"node {node} or the way to it", cause, suspects, (node,), certain=False)
 
 

@@ -102,7 +102,7 @@ def _texts(snapshot: Snapshot, case: str, nodes: list[str]) -> tuple[str, str]:
     if case == _UDP:
         return (
             f"some new UDP flows lose their first datagram, because it has ready endpoints on {where}",
-            f"{wait}; if each datagram stands alone, list the port in the annotation {SINGLE_DATAGRAMS}",
+            f"{wait}; if the datagrams do not depend on each other, list the port in the annotation {SINGLE_DATAGRAMS}",
         )
     new = "SCTP associations" if case == _SCTP else "connections"
     cause = f"some new {new} fail, because it has ready endpoints on {where}, and no relay avoids them"
@@ -110,8 +110,8 @@ def _texts(snapshot: Snapshot, case: str, nodes: list[str]) -> tuple[str, str]:
         return cause, f"{wait}; for the next time, {TURN_ON}"
     if spared := next((each.spared for each in _open_reports(snapshot, nodes) if each.spared), None):
         return (
-            f"{cause}; the reporter spares {spared_in_words(spared)}",
-            f"{wait}; for the next time, see which Pods are marked in docs/website.md",
+            f"{cause}; the reporter spares some Pods: {spared_in_words(spared)}",
+            f"{wait}; docs/website.md says which Pods the reporter can mark",
         )
     logs = f"kubectl logs -n {snapshot.namespace} -l {REPORTER_LABELS}"
     return f"{cause}; the reporter has not removed them", f"{wait}; see `{logs}`"

@@ -48,10 +48,10 @@ def _why_unrelated(services: Sequence[ServiceFacts]) -> str:
     terms = [*map(_terms, services)]
     if not all(map(terms[0].may_share, terms)):
         if terms[0].sharing_key and len({each.sharing_key for each in terms}) == 1:
-            return "not the same selector and externalTrafficPolicy, which the policy Local requires"
-        return "no common metallb.io/allow-shared-ip"
+            return "they do not have the same selector and externalTrafficPolicy, as the policy Local requires"
+        return "they have no common metallb.io/allow-shared-ip key"
     ports = [port for each in terms for port in each.ports]
-    return "a port in common" if len(set(ports)) < len(ports) else ""
+    return "they have a port in common" if len(set(ports)) < len(ports) else ""
 
 
 def _terms(service: ServiceFacts) -> Terms:
@@ -134,7 +134,7 @@ def check_other_classes(snapshot: Snapshot) -> Iterator[Finding]:
             keys,
             f"vipring does not announce {few(each.address for each in own)} of "
             f"{named('pool', sorted({each.pool for each in own}))}, because it does not serve the loadBalancerClass {few(names)}",
-            f"unless another load balancer announces that, {remedy}",
+            f"unless another load balancer announces these addresses, {remedy}",
         )
 
 

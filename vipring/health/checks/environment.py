@@ -22,7 +22,7 @@ BALANCERS: Final = "other load balancers"
 WEBHOOKS_CHECK: Final = "leftover webhooks"
 """STRICT_ARP, BALANCERS and WEBHOOKS_CHECK are the names under which `doctor` reports checks that it could not run."""
 _RIVAL_CAUSES: Final = {
-    CILIUM: "any such pool, even a disabled one, makes Cilium remove other addresses from Services without a class"
+    CILIUM: "any pool of Cilium, even a disabled one, makes Cilium remove other addresses from Services without a class"
 }
 _RIVAL_REMEDIES: Final = {
     SERVICE_LB: "start k3s with --disable=servicelb",
@@ -52,7 +52,7 @@ def check_environment(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def not_checked(
-    what: str, why: str, remedy: str = "run doctor with the right to read that, or check by hand"
+    what: str, why: str, remedy: str = "run doctor as a user who may read these objects, or make this check by hand"
 ) -> Finding:
     """The finding of a check that could not be made."""
     return finding("NotChecked", what, why, remedy)
@@ -174,7 +174,7 @@ def _versions(snapshot: Snapshot) -> Iterator[Finding]:
     }
     for process, theirs in versions.items():
         if ours and (others := theirs - ours):
-            cause = f"a {process} runs {few(sorted(others))}, and the speakers {few(sorted(ours))}"
+            cause = f"a {process} runs {few(sorted(others))}, but the speakers run {few(sorted(ours))}"
             yield finding("MixedVersions", process, cause, remedy)
 
 

@@ -43,7 +43,7 @@ def check_handovers(snapshot: Snapshot) -> Iterator[Finding]:
         yield finding(
             "HandoverPending",
             named("address", [vip.address for _, vip in group]),
-            f"still announced by {few(former)}, because the successor {name} does not take over: {why}",
+            f"it is still announced by {few(former)}, because the successor {name} does not take over: {why}",
             remedy or Advice(Owner.NOT_YET, nodes=(name,)).text,
             nodes=(*former, name),
             services=(key for _, vip in group for key in vip.services),
@@ -53,11 +53,11 @@ def check_handovers(snapshot: Snapshot) -> Iterator[Finding]:
 def _why(name: str, view: VipStatus | None, status: SpeakerStatus | None) -> tuple[str, str]:
     """Return why an address's next owner, the node `name`, does not announce it, and a remedy or ""."""
     if status is None:
-        return "its speaker was not heard", ""
+        return "its speaker did not answer", ""
     if view is None or view.owner != name:
         if not status.api.connected:
             return "it has lost the API server", f"restore the connection from {name} to the API server"
-        return "it does not take itself for the owner", ""
+        return "it does not consider itself the owner", ""
     known = by_owner(name, view, status)
     if known.reason == INTERFACE_MISSING:
         return missing_interfaces(known), Advice(Announcement.INTERFACE_MISSING, nodes=(name,)).text

@@ -43,7 +43,7 @@ def check_packet_loss(snapshot: Snapshot) -> Iterator[Finding]:
     cause = f"up to {worst} % of the heartbeats to or from other nodes are lost, so requests on that network are slow or fail"
     remedy = "find the interface with errors in `ip -s link`, and replace its cable or switch port"
     if moved := sorted(yielding.intersection(nodes)):
-        cause += f"; {few(moved)} leaves its addresses to other nodes"
+        cause += f"; the addresses of {few(moved)} are left to other nodes"
     if evidence:
         cause += f"; {evidence}"
         where = f"on the uplink of {few(nodes)}" if nodes else "on the cables and switches between the nodes"
@@ -64,7 +64,7 @@ def _by_gateway(snapshot: Snapshot, suspects: Sequence[str]) -> tuple[list[str],
     pairs = ({node, other} for node, each in heard.items() for other in each.ring.loss_percent)
     others = {node for pair in pairs if not pair.isdisjoint(suspects) for node in pair}.difference(suspects)
     if clean.issuperset(suspects):
-        return sorted(others & lossy), f"the gateway answers {few(suspects)} well"
+        return sorted(others & lossy), f"the link from {few(suspects)} to the gateway works well"
     # If the API server is behind the bad uplink, the healthy node's speaker may be the one that does not answer.
     if others and others <= lossy and heard.keys().isdisjoint(suspects):
         return sorted(others), f"packets between {few(sorted(others))} and the gateway are lost too"

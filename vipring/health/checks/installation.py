@@ -51,7 +51,7 @@ def check_access(snapshot: Snapshot) -> Iterator[Finding]:
         why = next(each.reason for each in known.values() if each.state in {"silent", "down"})
         refused = any(each.refused for each in snapshot.speakers)
         remedy = (
-            "get the right to `pods/proxy`, and check --status-from"
+            "use an account that may get `pods/proxy`, and include the API servers in any --status-from"
             if refused
             else "open port 7472 to the API server"
         )
@@ -117,8 +117,8 @@ def check_api(snapshot: Snapshot) -> Iterator[Finding]:
         found = of_nodes(
             "ApiServerUnreachable",
             sorted(errors),
-            f"{' and '.join(who)} cannot read from the API server, so changes wait: {next(iter(errors.values()))}",
-            "start the API server, repair the way to it, or restore vipring's roles if the error is a 403; do not restart speakers meanwhile",
+            f"{' and '.join(who)} cannot read from the API server, so changes in the cluster do not take effect: {next(iter(errors.values()))}",
+            "start the API server, repair the network path to it, or restore vipring's roles if the error is a 403; do not restart speakers meanwhile",
         )
         yield _with_wrong_clock(snapshot, found)
 
@@ -228,7 +228,7 @@ def check_config(snapshot: Snapshot) -> Iterator[Finding]:
             "ConfigMissing",
             f"namespace {home}",
             f"the configuration is gone{effect}; running speakers keep the last one until they restart",
-            "restore it: a Pod that starts has no configuration",
+            "restore it, because a speaker that restarts would have no configuration",
             nodes=without,
             severity="warning",
         )

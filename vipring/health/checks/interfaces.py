@@ -103,14 +103,14 @@ def check_unusable(snapshot: Snapshot) -> Iterator[Finding]:
         severity: Severity = "error" if stuck and certain else "warning"
         if not certain and reason != "lost":
             severity = "note"
-            effect = f"any clients there cannot reach {few(sorted(addresses))} by that node"
+            effect = f"if there are clients on that interface, they cannot reach {few(sorted(addresses))} through this node"
         elif stuck:
             effect = f"clients there cannot reach {few(stuck)}"
         else:
-            effect = f"{few(sorted(addresses))} must use other nodes"
+            effect = f"other nodes have to announce {few(sorted(addresses))}"
         if not certain:
             remedy += (
-                "; if the clients use another interface, name that in the L2Advertisement's `interfaces`"
+                "; if the clients use another interface, name it in the L2Advertisement's `interfaces`"
             )
         yield finding(
             "InterfaceUnusable",

@@ -29,7 +29,7 @@ def check_ip_modes(snapshot: Snapshot) -> Iterator[Finding]:
     path = f"/status/loadBalancer/ingress/{listed.index(address) if address in listed else 0}/ipMode"
     patch = f'[{{"op": "replace", "path": "{path}", "value": "VIP"}}]'
     effect = (
-        "connections work only while the nodes' proxy ignores that"
+        "connections work only while the nodes' proxy ignores this field"
         if working
         else "kube-proxy does not forward it"
     )
@@ -37,7 +37,7 @@ def check_ip_modes(snapshot: Snapshot) -> Iterator[Finding]:
         "IpModeProxy",
         sorted({key for key, _ in pairs}),
         f"its status has `ipMode: Proxy` for {few(sorted({address for _, address in pairs}))}, so {effect}",
-        "vipring never writes that: stop the controller that does, and set it to VIP, as with "
+        "vipring never sets this mode, so stop the controller that does, and then set ipMode to VIP with "
         f"`kubectl patch service -n {namespace} {name} --subresource=status --type=json -p '{patch}'`",
         "warning" if working else None,
     )

@@ -109,7 +109,7 @@ def check_node_addresses(snapshot: Snapshot) -> Iterator[Finding]:
             yield finding(
                 "NodeAddressInPool",
                 f"pool {row.pool}",
-                f"{row.address} is the own address of node {nodes[row.address]}, so it cannot fail over",
+                f"{row.address} is the address of node {nodes[row.address]} itself, so it cannot fail over",
                 advice_in(snapshot, Announcement.NODE_ADDRESS, pools=(row.pool,)).text,
                 services=row.services,
             )
@@ -147,7 +147,7 @@ def check_namespaces(snapshot: Snapshot) -> Iterator[Finding]:
         yield finding(
             "WrongNamespace",
             few(f"{each.kind} {namespace}/{each.name}" for each in resources),
-            f"nobody reads namespace {namespace}: controller and speakers read only {home}",
+            f"vipring ignores resources in namespace {namespace}, because it reads its configuration only from {home}",
             f"Apply each of them again with metadata.namespace set to {home}, and delete the copy in {namespace}.",
             services=waiting,
             severity="error" if waiting else None,
@@ -238,6 +238,6 @@ def check_taints(snapshot: Snapshot) -> Iterator[Finding]:
         yield of_nodes(
             "SpeakerNotTolerated",
             nodes,
-            f"the speakers do not tolerate its taint {taint}, so their next update leaves it without one",
+            f"the speakers do not tolerate its taint {taint}, so their next update leaves it without a speaker",
             remedy,
         )

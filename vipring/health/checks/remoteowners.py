@@ -154,7 +154,7 @@ def check_remote_owners(snapshot: Snapshot) -> Iterator[Finding]:
         if failed:
             cause += f", and connections to {few(failed)} get no answer"
         else:
-            cause += f", and no speaker of that segment is heard there, so clients probably get no {question(subnet.version)} answer"
+            cause += f", and no frame from a speaker on that segment arrives there, so clients probably get no {question(subnet.version)} answer"
         yield finding(
             "OwnerOutsideSubnet",
             named("address", [each.address for each in group]),

@@ -68,7 +68,7 @@ def _condition(snapshot: Snapshot, reporter: Reporter, down: set[str]) -> Condit
     obstacles = _against_marks(status)
     if status.ready and not obstacles:
         return Condition("ready")
-    why = obstacles[0].message if obstacles else "it has not read everything yet"
+    why = obstacles[0].message if obstacles else "it is still loading objects from the API server"
     # Give a new replica time to contact the speakers, and a new admission policy time to take effect.
     if is_ending(snapshot, pod) or snapshot.age_s(pod.created if status.ready else pod.changed) < WAITING_S:
         return Condition("starting", why)
@@ -125,7 +125,7 @@ def check_marks(snapshot: Snapshot) -> Iterator[Finding]:
             "PodsMarked",
             named("node", nodes),
             f"the reporter has marked {counted(len(marked), 'Pod')} as not ready: {few(marked)}",
-            f"Start {few(nodes)} again. The marks go by themselves when the node is back.",
+            f"Start {few(nodes)} again. The reporter removes the marks when the node is back.",
             nodes=nodes,
         )
 
@@ -175,7 +175,7 @@ def check_reporters(snapshot: Snapshot) -> Iterator[Finding]:
             f"it runs only on {few(occupied)}, so nobody would report the death of that node",
             "run two replicas"
             if len(known) == 1
-            else f"let one start elsewhere: `kubectl delete pod -n {snapshot.namespace} {max(known)}`",
+            else f"move one replica to another node with `kubectl delete pod -n {snapshot.namespace} {max(known)}`",
         )
 
 
@@ -191,7 +191,7 @@ def _oversized(snapshot: Snapshot) -> Iterator[Finding]:
         yield finding(
             "ReporterCannotWork",
             "the reporter",
-            f"it does not mark {what}, past a limit: {shown(message)}",
+            f"it does not mark {what}, because a size limit is exceeded: {shown(message)}",
             "delete needless Services or EndpointSlices there; all other Pods are still covered",
             severity="note",
         )

@@ -62,7 +62,7 @@ def check_single_nodes(snapshot: Snapshot) -> Iterator[Finding]:
     yield from _single(
         by_announcer,
         "no other node can announce it",
-        "Let spec.nodeSelectors of its advertisement select further nodes with a speaker, and use an address that is no node's own. `vipring explain SERVICE` has each node's reason.",
+        "Let spec.nodeSelectors of its advertisement select further nodes with a speaker, and use an address that does not belong to a node. `vipring explain SERVICE` says why each node is excluded.",
     )
 
 

@@ -131,7 +131,7 @@ def check_refused_restarts(snapshot: Snapshot) -> Iterator[Finding]:
         yield finding(
             "RouterRefusesRestart",
             named("peer", sorted({codes.router(each) for _, each in found})),
-            f"it refused {few(nodes)} for a while after a restart or an edit, which can drop their routes",
+            f"it refused new sessions from {few(nodes)} for a while after a restart or a change of settings, so it may have dropped their routes",
             "on FRR, list each node in place of `bgp listen range`; on BIRD, set `error wait time 1, 5`",
             nodes=nodes,
         )

@@ -192,7 +192,7 @@ def _heard(snapshot: Snapshot, status: SpeakerStatus, pod: PodFacts | None) -> C
 def _unheard(snapshot: Snapshot, speaker: Speaker, in_ring: str, *, lost: bool) -> Condition:
     pod = speaker.pod or PodFacts()
     if lost and not _is_alive(snapshot, speaker.node, in_ring):
-        return Condition("down", "Kubernetes hears nothing of the Node")
+        return Condition("down", "the node's kubelet no longer reports to Kubernetes")
     if pod.metallb:
         return Condition("metallb")
     # A new, unready Pod on a dead node looks as if it were starting, so check whether the ring declared it dead.
@@ -215,7 +215,7 @@ def _missed(snapshot: Snapshot, node: str, in_ring: str) -> Condition:
             "starting" if snapshot.member_age_s(node) < FIRST_S else "down", "it has left the ring"
         )
     return Condition(
-        "down", "it is no member of the ring" if in_ring == "absent" else f"it is {in_ring} in the ring"
+        "down", "it is not a member of the ring" if in_ring == "absent" else f"it is {in_ring} in the ring"
     )
 
 
@@ -344,7 +344,7 @@ def check_restarts(snapshot: Snapshot) -> Iterator[Finding]:
         yield of_nodes(
             "SpeakerRestarting",
             nodes,
-            f"the speaker keeps restarting: {worst.restarts} times on {worst.node}, last within {RECOVERED_S / 60:g} minutes",
+            f"the speaker keeps restarting: {worst.restarts} times on {worst.node}, most recently in the last {RECOVERED_S / 60:g} minutes",
             f"Correct the last error in {log_command(snapshot.namespace, worst, previous=True)}. If there is none, "
             "the speaker was probably killed. Then raise the memory limit in its DaemonSet, and remove any CPU limit.",
         )

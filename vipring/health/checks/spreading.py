@@ -42,7 +42,7 @@ def check_spreading(snapshot: Snapshot) -> Iterator[Finding]:
         yield finding(
             "NotSpread",
             named("node", sorted(nodes)),
-            f"left out of spreading, because {why}",
+            f"it is left out of spreading, because {why}",
             f"Let those nodes meet the requirements in docs/spread.md, or remove the annotation {SPREAD}. `vipring explain {min(keys or addresses)}` shows each node's share.",
             nodes=nodes,
             services=keys,

@@ -186,7 +186,7 @@ def _admit_clients(words: _Words) -> str:
     port = words.failure.target.port or words.target_port or "TARGET-PORT"
     more = " List the Service's other target ports there too." if len(words.failure.service.ports) > 1 else ""
     if words.failure.target.partly_isolated:
-        return f"add `{{ports: [{{port: {port}}}]}}` to spec.ingress of one such policy, for all Pods that it selects.{more}"
+        return f"add `{{ports: [{{port: {port}}}]}}` to spec.ingress of one of these policies, for all Pods that it selects.{more}"
     return (
         f"create a further NetworkPolicy in the namespace {words.namespace} with "
         f"`spec: {{podSelector: {{matchLabels: {labels}}}, ingress: [{{ports: [{{port: {port}}}]}}]}}`.{more}"
@@ -202,7 +202,7 @@ def _policy(words: _Words) -> str:
     else:
         without = f" without {few(target.excepted)}" if target.excepted else ""
         seen = (
-            f"This machine has {failure.connection.source}."
+            f"This machine's address is {failure.connection.source}."
             if failure.service.local
             else "With externalTrafficPolicy Cluster, the Pods see a node's address instead of the client's, often "
             "that of its tunnel, which `ip route get POD-ADDRESS` on the node shows as src."
@@ -257,8 +257,8 @@ def _kube_proxy(words: _Words) -> str:
 
 def _no_local_pod(words: _Words) -> str:
     return (
-        f"With externalTrafficPolicy Local, kube-proxy on {words.nodes} drops the connections if it takes no Pod for "
-        "its own. The Service's healthCheckNodePort then shows `localEndpoints: 0` there. Set kube-proxy's "
+        f"With externalTrafficPolicy Local, kube-proxy on {words.nodes} drops the connections if it believes that "
+        "no Pod runs on its node. The Service's healthCheckNodePort then shows `localEndpoints: 0` there. Set kube-proxy's "
         "--hostname-override to the Node's name."
     )
 
@@ -337,7 +337,7 @@ def _outside_subnet(words: _Words) -> str:
 
 def _bgp_on_link(words: _Words) -> str:
     return (
-        f"This machine takes {words.address} for a neighbour, but nobody answers {words.question} for an address that "
+        f"This machine looks for {words.address} on its own segment, but nobody answers {words.question} for an address that "
         f"only BGP advertises. {_of_pool(Placement.BGP_INSIDE_SUBNET, words)}"
     )
 

@@ -53,7 +53,7 @@ def check_updates(snapshot: Snapshot) -> Iterator[Finding]:
                 "UpdateStuck",
                 nodes,
                 f"the speakers' rolling update is stuck there, with {progress}, because {why}",
-                f"it goes on when the speaker on {few(nodes)} is ready; if the update is the cause, roll it back",
+                f"the update continues when the speaker on {few(nodes)} is ready; if the update is the cause, roll it back",
             )
 
 

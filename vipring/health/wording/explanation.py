@@ -59,7 +59,7 @@ def why(reason: str) -> str:
 def _announcement(known: Announcement) -> str:
     """Describe in one sentence whether the owner announces an address, and if not, why."""
     if known.announcing is None:
-        return f"whether it announces only its own speaker knows, which was not heard (--node {known.owner})"
+        return f"only the owner's speaker knows whether it announces, but it was not asked or did not answer (--node {known.owner})"
     if known.announcing:
         on = f"announcing on {', '.join(known.interfaces)}"
         if known.claim is None:
@@ -72,7 +72,7 @@ def _announcement(known: Announcement) -> str:
     if known.reason == INTERFACE_MISSING:
         return f"not announcing: {missing_interfaces(known)}"
     sentences = {
-        "otherOwner": f"its own speaker takes {known.other or 'nobody'} for the owner",
+        "otherOwner": f"its own speaker considers {known.other or 'no node'} the owner",
         "ipv6NotAnnounced": "its speaker is of a version that announces no IPv6 addresses",
         "leaseExpired": "its speaker stalled, and the responder fell silent",
         "noInterface": "it has no interface to announce on",
@@ -107,9 +107,9 @@ def _claim(claim: ClaimStatus) -> str:
         "asking": f"{asking}: {_WHY_ASKED.get(claim.reason, claim.reason)}"
         if claim.reason != "wanted"
         else asking,
-        "held": f"held: {claim.holder or 'another'} {_WHY_HELD.get(claim.reason, 'has it')} ({claim.reason})",
+        "held": f"held: {claim.holder or 'another node'} {_WHY_HELD.get(claim.reason, 'has it')} ({claim.reason})",
         "handingOver": f"handing over to {claim.holder or 'whoever asks'}, answering until it announces",
-        "conflicted": f"conflicted: something that is no speaker of this ring answers for it, {foreign_host}",
+        "conflicted": f"conflicted: a machine that is not a speaker of this ring answers for it, {foreign_host}",
     }
     return sentences.get(claim.state, f"{claim.state} ({claim.reason})") + _since(claim)
 

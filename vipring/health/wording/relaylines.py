@@ -94,7 +94,7 @@ def _view(node: str, relay: RelayStatus, unknown: Container[str]) -> Iterator[st
             detour = f", by way of {each.by_way_of[interface]}" if interface in each.by_way_of else ""
             yield f"{each.address}  relay group on {node}'s {interface}{detour}: {', '.join(members)}"
         if not each.groups and each.address not in unknown:
-            yield f"{each.address}  no relay group on {node}: the interface that announces it is no known segment of Nodes or clients"
+            yield f"{each.address}  no relay group on {node}: the interface that announces it is not on a known segment of Nodes or clients"
         for endpoint, where in each.avoided.items():
             yield f"{each.address}  avoids the endpoint {endpoint}: its node {where} is down, or has just rebooted"
     for neighbour in relay.neighbours:

@@ -32,9 +32,9 @@ def refusal(config: ConfigStatus) -> str:
     elif config.bgp_only:
         effect = "only BGP is affected, and the rest applies"
     elif config.source == "resources":
-        effect = "its valid part or the last good one applies"
+        effect = "its valid part or the last valid configuration applies"
     else:
-        effect = "the last good one is in force until the speakers restart"
+        effect = "the last valid configuration is in force until the speakers restart"
     return f"{effect}; what is wrong: {config.error}"
 
 
@@ -61,7 +61,7 @@ def missing(diagnosis: ServiceDiagnosis, status: SpeakerStatus, namespace: str =
     sentences = {
         "serviceNotFound": "no such Service (or the speaker has not seen it yet)",
         "notLoadBalancer": f"spec.type is {diagnosis.type or 'ClusterIP'}; only LoadBalancer Services get an address",
-        "otherLoadBalancerClass": "spec.loadBalancerClass is not that of --lb-class: the Service belongs to another load balancer",
+        "otherLoadBalancerClass": "spec.loadBalancerClass differs from --lb-class, so the Service belongs to another load balancer",
         "noConfig": no_config,
         "noPools": no_pools,
         "noIPAllocated": f"no address in status.loadBalancer: the controller has given none (pools: {pools}); "

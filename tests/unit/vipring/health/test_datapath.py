@@ -92,7 +92,7 @@ def test_the_only_address_blames_its_owner_with_a_doubt():
     found = diagnosed(lambda _: True, cluster=snapshot(3, 1))
     (only,) = found.findings
     assert (found.verdict, only.severity) == ("unknown", "warning")
-    assert "no other owner shows whether this machine reaches pool default" in only.cause
+    assert "no connection to pool default opened, so this machine may not reach" in only.cause
     assert f"firewall of {only.node}" in only.remedy
     assert "(1) A firewall or a missing route stops the packets before the nodes" in only.remedy
 
@@ -255,10 +255,10 @@ def test_the_node_that_does_not_forward_is_named(walled, failures, verdict):
 @pytest.mark.parametrize(
     ("at_node_ports", "words"),
     [
-        ({}, "do not show on which node"),
-        (dict.fromkeys((OWNER, OTHER, THIRD), NODE_TRIES), "do not show on which node"),
+        ({}, "do not show which node"),
+        (dict.fromkeys((OWNER, OTHER, THIRD), NODE_TRIES), "do not show which node"),
         ({OWNER: NODE_TRIES, OTHER: 3, THIRD: 3}, "some to its NodePorts"),
-        ({OWNER: NODE_TRIES, OTHER: NODE_TRIES}, "do not show on which node"),
+        ({OWNER: NODE_TRIES, OTHER: NODE_TRIES}, "do not show which node"),
     ],
     ids=[
         "only the address is dropped",

@@ -51,7 +51,7 @@ def without_api(status):
     [
         (without_interface, "`interfaces` names eth7"),
         (without_api, "it has lost the API server"),
-        (behind, "does not take itself for the owner"),
+        (behind, "does not consider itself the owner"),
         (asking, "does not announce (asking)"),
     ],
 )
@@ -61,7 +61,7 @@ def test_status_says_who_still_serves_and_why(successor_says, why):
     found = findings(snapshot)
     assert [each.id for each in found if each.severity == "error"] == []
     (cause,) = (each.cause for each in found if each.id == "HandoverPending")
-    assert cause.startswith(f"still announced by {former}, because the successor {successor} ")
+    assert cause.startswith(f"it is still announced by {former}, because the successor {successor} ")
     assert why in cause
 
 

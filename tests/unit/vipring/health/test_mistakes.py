@@ -168,7 +168,7 @@ def test_resources_count_in_the_namespace_that_the_speakers_flag_names(tmp_path)
         known = collect(Where(kubeconfig=api.kubeconfig))
     said = [(each.id, each.object) for each in (*check_namespaces(known), *check_near_misses(known))]
     assert said == [("WrongNamespace", "IPAddressPool default/lan"), ("MisspeltKey", "ConfigMap other")]
-    assert "read only lb" in next(check_namespaces(known)).cause
+    assert "only from lb" in next(check_namespaces(known)).cause
 
 
 GPU = {"key": "gpu", "value": "yes", "effect": "NoSchedule"}

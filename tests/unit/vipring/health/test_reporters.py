@@ -99,8 +99,8 @@ def test_objects_past_a_limit_are_named_once_in_a_note():
     found = findings(replica(WELL, *BOTH, oversized=oversized))
     assert [(each.id, each.severity) for each in found] == [("ReporterCannotWork", "note")] * 2
     assert sorted(each.cause for each in found) == [
-        "it does not mark Pod a/b, past a limit: too many slices",
-        "it does not mark the Pods of namespace shop, past a limit: too many endpoints",
+        "it does not mark Pod a/b, because a size limit is exceeded: too many slices",
+        "it does not mark the Pods of namespace shop, because a size limit is exceeded: too many endpoints",
     ]
 
 
@@ -344,7 +344,7 @@ def test_spared_endpoints_are_an_error_with_the_reason():
     known = after_death(reporters=BOTH)
     reports = each_of(spared={"volume": 1})(known.reporters[0].status.reports)
     (found,) = of_kind(replica(known, *BOTH, marked={}, reports=reports), "DeadEndpoints")
-    assert found.cause.endswith("the reporter spares 1 with a volume")
+    assert found.cause.endswith("the reporter spares some Pods: 1 with a volume")
     assert "reporter.enabled" in of_kind(after_death(), "DeadEndpoints")[0].remedy
 
 

@@ -88,7 +88,7 @@ def test_neither_end_of_a_single_failing_pair_is_singled_out():
     known = cluster(cannot_connect("n2,n3,n4", "n1"), cannot_connect("n5", "n6"), nodes=6)
     (found,) = check_reachability(known)
     assert found.nodes == ("n1", "n2", "n3", "n4", "n5", "n6")
-    assert found.cause.endswith("the views do not tell on which side")
+    assert found.cause.endswith("the speakers' reports do not show on which side")
 
 
 @pytest.mark.parametrize(
@@ -116,7 +116,7 @@ def test_a_kernel_answers_if_most_of_five_relays_reach_it(failing, answers):
 
 def test_an_older_table_does_not_revive_a_node_that_kubernetes_and_the_ring_have_lost():
     stale = {"nodes name=n3 ready": "Unknown", "table ring members name=n3 state": "alive"}
-    assert conditions(cluster(stale, dead=["n3"]))["n3"] == ("down", "Kubernetes hears nothing of the Node")
+    assert conditions(cluster(stale, dead=["n3"]))["n3"] == ("down", "the node's kubelet no longer reports to Kubernetes")
 
 
 def test_the_asked_speaker_is_not_down_although_it_has_left_the_ring():

@@ -98,7 +98,7 @@ def test_a_node_that_yields_is_named_during_the_loss_and_after_it():
     assert told(after) == [("note", "PacketLoss", "n3")]
     during = ring_says(after, "n1", "n2", loss_percent={"n3": 51})
     assert told(during) == [("warning", "PacketLoss", "n3")]
-    assert "n3 leaves its addresses" in findings(during)[0].cause
+    assert "the addresses of n3 are left to other nodes" in findings(during)[0].cause
 
 
 @pytest.mark.parametrize(

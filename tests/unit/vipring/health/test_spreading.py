@@ -61,7 +61,7 @@ def test_a_node_that_is_left_out_is_named_once_with_its_own_reason():
             OTHER: {"relay": relay, "spread": (own,)},
         }
     )
-    cause = f"left out of spreading, because the relay is unavailable: {relay.reason}"
+    cause = f"it is left out of spreading, because the relay is unavailable: {relay.reason}"
     assert not_spread(snapshot) == [((OTHER,), cause, (*ROUTED.services, *OWNED.services))]
 
 

@@ -78,7 +78,7 @@ CASES = {
     "NetworkPolicy that rejects": (LAYER2, REFUSED | {"reported_by": ADDRESS, "target": DENIED}, "Service team-0/web-0", ["NetworkPolicy team-0/deny"]),
     "NetworkPolicy that expects the client's address": (LAYER2, {"target": LAN_ONLY}, "Service team-0/web-0", ["only 198.18.0.0/24", "a node's address"]),
     "NetworkPolicy that admits the nodes": (BGP, NODE_PORTS_WORK | {"target": LAN_ONLY}, "pool default", ["no bgp ebgp-requires-policy"]),
-    "NetworkPolicy for only some Pods": (LAYER2, {"target": replace(DENIED, partly_isolated=True)}, "Service team-0/web-0", ["to spec.ingress of one such policy"]),
+    "NetworkPolicy for only some Pods": (LAYER2, {"target": replace(DENIED, partly_isolated=True)}, "Service team-0/web-0", ["to spec.ingress of one of these policies"]),
     "NetworkPolicy that sees the client's address": (LOCAL, {"target": LAN_ONLY}, "node n3", ["firewall of n3"]),
     "NetworkPolicy for everybody": (LAYER2, {"target": replace(DENIED, admitted=("0.0.0.0/0",))}, "node n3", ["firewall of n3"]),
     "application without IPv6": (LAYER2, {"address": "2001:2::1", "outcome": "refused", **NODE_PORTS_WORK}, "node n3 or the way to it", ["listen on [::]"]),

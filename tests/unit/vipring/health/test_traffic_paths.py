@@ -147,7 +147,7 @@ def test_an_address_that_is_not_spread_has_no_shares():
 
 @pytest.mark.parametrize(
     ("shares", "causes"),
-    [({}, ["left out of spreading, because the relay is off"]), ({"eth0": {"n1": 0.5, "n2": 0.5}}, [])],
+    [({}, ["it is left out of spreading, because the relay is off"]), ({"eth0": {"n1": 0.5, "n2": 0.5}}, [])],
 )
 def test_the_state_of_a_relay_is_blamed_only_if_it_has_no_shares(shares, causes):
     known = cluster(owned(A, "n1"), spread("n1", shares=shares), status("n1", relay__state="off"))

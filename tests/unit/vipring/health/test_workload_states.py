@@ -125,12 +125,12 @@ def test_the_lack_of_a_leader_is_explained_by_the_controller_that_answers():
         ("ControllerNotReady", "n2"),
         ("NoLeader", "n1"),
     ]
-    assert restart_controller(known) == "bring a controller to work"
+    assert restart_controller(known) == "make sure that a controller runs and becomes the leader"
 
 
 def test_a_standby_controllers_error_is_cut_at_500_characters():
     standby = edited(cluster().leader(), {"api_errors": {"leases": LONG}})
-    assert why_no_leader(standby) == f"no controller is at work: {CUT}"
+    assert why_no_leader(standby) == f"no controller is the leader: {CUT}"
 
 
 def test_one_unknown_pending_service_makes_a_stale_controller_an_error():

@@ -67,7 +67,7 @@ def explained(tmp_path, service, *pods):
             "ApiServerUnreachable",
             "services: 403 Forbidden",
         ),
-        ([controller(ready=False)], "ControllerNotReady", "it has not read everything yet"),
+        ([controller(ready=False)], "ControllerNotReady", "it is still loading objects"),
         ([controller()], None, "reports no problem"),
         ([FakePod("n2", 503, component="controller")], None, "reason is unknown: 503"),
         (
@@ -109,9 +109,9 @@ def test_users_text_stays_text(tmp_path):
     ("holder", "said"),
     [
         ([controller(pending={"default/new": "full"})], "no address: full"),
-        ([FakePod("n2", 503, ready=False, component="controller")], "no controller is at work"),
+        ([FakePod("n2", 503, ready=False, component="controller")], "no controller is the leader"),
         ([controller(at_work=False, api_errors={"leases": "403"})], "leases: 403"),
-        ([], "no controller is at work: one takes the Lease over"),
+        ([], "no controller is the leader: one takes the Lease over"),
     ],
     ids=["at work", "silent", "cannot renew", "gone"],
 )

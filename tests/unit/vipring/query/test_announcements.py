@@ -75,13 +75,13 @@ def explain(tmp_path: Path, *pods: FakePod, options: tuple[str, ...] = ()) -> tu
         (
             claim("conflicted", "strangerAnswers"),
             "conflicted",
-            "conflicted: something that is no speaker of this ring answers for it, "
+            "conflicted: a machine that is not a speaker of this ring answers for it, "
             "the speaker's log names its MAC (foreignAnswer)",
         ),
         (
             claim("conflicted", "strangerAnswers", **SINCE, mac="02:00:00:00:00:aa"),
             "conflicted",
-            "conflicted: something that is no speaker of this ring answers for it, answered by MAC 02:00:00:00:00:aa, "
+            "conflicted: a machine that is not a speaker of this ring answers for it, answered by MAC 02:00:00:00:00:aa, "
             "since 2026-11-22 10:00:04.250 UTC\n",
         ),
         (claim("announcing", "silence"), "notYet", "not yet"),
@@ -161,7 +161,7 @@ def test_an_owner_that_takes_another_for_the_owner(tmp_path: Path) -> None:
     pods = FakePod("n1", status("n1", owner="n2")), FakePod("n2", status("n2", owner="n3"))
     said, document = explain(tmp_path, *pods)
     assert said.exit_code == 1
-    assert "not announcing: its own speaker takes n3 for the owner" in said.stdout
+    assert "not announcing: its own speaker considers n3 the owner" in said.stdout
     assert document["announcements"][VIP]["reason"] == "otherOwner"
 
 
@@ -169,7 +169,7 @@ def test_an_owner_that_takes_another_for_the_owner(tmp_path: Path) -> None:
 def test_what_is_not_known_is_not_called_a_failure(tmp_path: Path) -> None:
     said, document = explain(tmp_path, FakePod("n1", status("n1", owner="n2")), FakePod("n2", 503))
     assert said.exit_code == 0
-    assert "whether it announces only its own speaker knows, which was not heard (--node n2)" in said.stdout
+    assert "whether it announces, but it was not asked or did not answer (--node n2)" in said.stdout
     assert "vipring: n2: speaker speaker-n2 does not answer: 503" in said.stderr
     assert "vipring: n2 cannot be asked" in said.stderr
     assert document["announcements"][VIP] == {
