@@ -13,7 +13,7 @@ from vipring.health.catalog import Finding, finding
 from vipring.health.checks.installation import waiting_for_refused_pools
 from vipring.health.checks.speakers import WAITING_S, Condition, State, down_nodes, is_ending, unanswered
 from vipring.health.snapshot import Controller, Difference, PodFacts, Snapshot
-from vipring.health.wording.nodes import pod_remedy, restart_remedy
+from vipring.health.wording.nodes import replica_remedy, restart_remedy
 from vipring.health.wording.remedies import advice_in, of_allocation
 from vipring.health.wording.words import WAIT, counted, grouped, named, of_services
 from vipring.kube import codes
@@ -42,7 +42,9 @@ def _condition(snapshot: Snapshot, controller: Controller, *, down: bool) -> Con
         if status.ready:
             return Condition("leader" if status.at_work else "standby")
         starting = is_ending(snapshot, pod) or snapshot.age_s(pod.changed) < WAITING_S
-        return Condition("starting" if starting else "notReady", "it is still loading objects from the API server")
+        return Condition(
+            "starting" if starting else "notReady", "it is still loading objects from the API server"
+        )
     return unanswered(snapshot, pod, controller.silence, down=down)
 
 
@@ -72,7 +74,7 @@ def check_controllers(snapshot: Snapshot) -> Iterator[Finding]:
         return
     for name in having("absent", "notReady"):
         cause = f"it is not ready: {known[name].reason}"
-        remedy = pod_remedy(snapshot.namespace, pods[name])
+        remedy = replica_remedy(snapshot.namespace, pods[name])
         yield finding(
             "ControllerNotReady", f"controller {name}", cause, remedy, nodes=filter(None, [pods[name].node])
         )
@@ -94,7 +96,7 @@ def _absent(snapshot: Snapshot, known: dict[str, Condition]) -> Finding:
         return finding("ControllerAbsent", "the controller", cause, remedy)
     names = [pod.name for pod in pods]
     first = next((pod for pod in pods if known[pod.name].state != "down"), pods[0])
-    remedy = pod_remedy(namespace, first)
+    remedy = replica_remedy(namespace, first)
     if known[first.name].state == "down":
         remedy = f"start the node, or run `kubectl delete pod --force -n {namespace} {' '.join(names)}`"
     return finding(

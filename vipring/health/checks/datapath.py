@@ -272,7 +272,9 @@ class _Evidence:
         if not arrives:
             return None
         suspected = nodes if failed.opened else tuple(sorted({failed.node, *nodes}))
-        cause = "connections to {} fail, but it is spread, and the NodePorts do not show which node is at fault"
+        cause = (
+            "connections to {} fail, but it is spread, and the NodePorts do not show which node is at fault"
+        )
         return _Fault(service, cause, (*known, *_NOT_FORWARDED), suspected=suspected)
 
 

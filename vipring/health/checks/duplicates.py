@@ -48,7 +48,9 @@ def _why_unrelated(services: Sequence[ServiceFacts]) -> str:
     terms = [*map(_terms, services)]
     if not all(map(terms[0].may_share, terms)):
         if terms[0].sharing_key and len({each.sharing_key for each in terms}) == 1:
-            return "they do not have the same selector and externalTrafficPolicy, as the policy Local requires"
+            return (
+                "they do not have the same selector and externalTrafficPolicy, as the policy Local requires"
+            )
         return "they have no common metallb.io/allow-shared-ip key"
     ports = [port for each in terms for port in each.ports]
     return "they have a port in common" if len(set(ports)) < len(ports) else ""

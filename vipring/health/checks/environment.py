@@ -52,7 +52,9 @@ def check_environment(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def not_checked(
-    what: str, why: str, remedy: str = "run doctor as a user who may read these objects, or make this check by hand"
+    what: str,
+    why: str,
+    remedy: str = "run doctor as a user who may read these objects, or make this check by hand",
 ) -> Finding:
     """The finding of a check that could not be made."""
     return finding("NotChecked", what, why, remedy)

@@ -109,9 +109,7 @@ def check_unusable(snapshot: Snapshot) -> Iterator[Finding]:
         else:
             effect = f"other nodes have to announce {few(sorted(addresses))}"
         if not certain:
-            remedy += (
-                "; if the clients use another interface, name it in the L2Advertisement's `interfaces`"
-            )
+            remedy += "; if the clients use another interface, name it in the L2Advertisement's `interfaces`"
         yield finding(
             "InterfaceUnusable",
             named("node", [*by_node]),

@@ -149,7 +149,9 @@ def _of_network(failures: Collection[_Failure], port: int) -> Finding:
     nodes = culprits or involved
     if len(culprits) != 1 and _BOTH in kinds:
         apart = (
-            f"{few(culprits)} are cut off from {others}" if culprits else f"{_pairs(failures)} are cut off from each other"
+            f"{few(culprits)} are cut off from {others}"
+            if culprits
+            else f"{_pairs(failures)} are cut off from each other"
         )
         cause = f"the ring is partitioned, and no single node explains it: {apart}"
         remedy = (
@@ -157,7 +159,9 @@ def _of_network(failures: Collection[_Failure], port: int) -> Finding:
         )
         return of_nodes("RingPartitioned", nodes, cause, remedy)
     if not culprits:
-        cause = f"{closed} is closed between {_pairs(failures)}; the speakers' reports do not show on which side"
+        cause = (
+            f"{closed} is closed between {_pairs(failures)}; the speakers' reports do not show on which side"
+        )
     elif kinds == {"TCP"} and all(each.target in culprits for each in failures):
         cause = f"{closed} is closed into {few(culprits)}: {others} cannot connect to it"
     elif kinds == {"TCP"} and all(each.source in culprits for each in failures):

@@ -18,7 +18,7 @@ from vipring.health.checks.speakers import (
     without_pod_avoidance,
 )
 from vipring.health.snapshot import Reporter, Snapshot
-from vipring.health.wording.nodes import pod_remedy, restart_remedy
+from vipring.health.wording.nodes import replica_remedy, restart_remedy
 from vipring.health.wording.words import WAIT, counted, grouped, named
 
 TURN_ON: Final = (
@@ -146,7 +146,7 @@ def check_reporters(snapshot: Snapshot) -> Iterator[Finding]:
     for why, names in grouped((known[name].reason, name) for name in broken):
         absent = known[names[0]].state == "absent"
         state = "does not run" if absent else "is not ready"
-        remedy = (pod_remedy if absent else restart_remedy)(snapshot.namespace, pods[names[0]])
+        remedy = (replica_remedy if absent else restart_remedy)(snapshot.namespace, pods[names[0]])
         yield _cannot_work(names, f"its Pod {state}: {why}", remedy, _severity(snapshot))
     if silent := having("silent"):
         cause = f"it is ready, but does not answer through the API server: {known[silent[0]].reason}"

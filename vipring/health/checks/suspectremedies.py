@@ -30,12 +30,14 @@ class Suspicion(NamedTuple):
 class _Words(NamedTuple):
     """The names that the remedies use, for the failures that one cause fits.
 
-    `failure` is the first of them, which serves as the example in commands. `nodes` and `ports` cover them all.
+    `failure` is the first of them, which serves as the example in commands. The other fields cover them all.
+    `nodes` are the suspected ones, whereas `owners` announce the addresses.
     """
 
     failure: Failure
     nodes: str
     ports: str
+    owners: str
 
     @property
     def address(self) -> str:
@@ -108,7 +110,8 @@ def _words(failures: Sequence[Failure], nodes: Sequence[str]) -> _Words:
     suspected = nodes or sorted({node for each in failures for node in each.failing_nodes})
     numbers = sorted({each.target.port for each in failures if each.target.port})
     ports = f"TCP port {few(map(str, numbers))}" if numbers else "the Service's targetPort"
-    return _Words(failures[0], few(suspected), ports)
+    owners = sorted({each.connection.node for each in failures})
+    return _Words(failures[0], few(suspected), ports, few(owners))
 
 
 def source_ranges_remedy(failure: Failure) -> str:
@@ -283,7 +286,7 @@ def _dead_node(words: _Words) -> str:
 def _wifi(words: _Words) -> str:
     interface = words.failure.wireless or "INTERFACE"
     return (
-        f"Wi-Fi on {words.nodes} filters the {words.question} requests, so {words.capture} shows none. Connect the "
+        f"Wi-Fi on {words.owners} filters the {words.question} requests, so {words.capture} shows none. Connect the "
         f"node by cable, or run `ip link set {interface} promisc on` there after each boot."
     )
 
@@ -291,7 +294,7 @@ def _wifi(words: _Words) -> str:
 def _spoofing_filter(words: _Words) -> str:
     return (
         f"A hypervisor or switch drops the packets of {words.address}, because that is not the address of "
-        f"{words.nodes}. Then {words.capture} shows answers that never arrive here, or nothing. Allow the addresses of "
+        f"{words.owners}. Then {words.capture} shows answers that never arrive here, or nothing. Allow the addresses of "
         f"{words.pool} on the nodes' ports: in the IP filter of Proxmox, as allowed address pairs in OpenStack, or in "
         f"a switch's {words.question} inspection."
     )
@@ -299,7 +302,7 @@ def _spoofing_filter(words: _Words) -> str:
 
 def _multicast_snooping(words: _Words) -> str:
     return (
-        f"A switch or bridge with MLD snooping but no querier withholds the NDP requests from {words.nodes}. "
+        f"A switch or bridge with MLD snooping but no querier withholds the NDP requests from {words.owners}. "
         "Turn its querier on, or its snooping off."
     )
 

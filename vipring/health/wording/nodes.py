@@ -53,17 +53,37 @@ def pod_remedy(namespace: str, pod: PodFacts | None) -> str:
             "Restart the kubelet of its node. If that node is switched off, run "
             f"`kubectl delete pod --force -n {namespace} {pod.name}`."
         )
-    fault = start_fault(namespace, pod)
-    if fault is not None and fault.advice.remedy is not Start.CRASH:
-        return fault.advice.text
-    if fault is not None or (pod.restarts and pod.phase == "Running"):
+    if _has_crashed(namespace, pod):
         crash = Advice(Start.CRASH, nodes=(pod.node,))
         return f"{crash.text} That log is {log_command(namespace, pod, previous=True)}."
+    if (fault := start_fault(namespace, pod)) is not None:
+        return fault.advice.text
     if pod.waiting == CREATING and pod.secret:
         return Advice(Start.CREATING, namespace=namespace, name=pod.secret).text
     if pod.phase != "Running":
         return f"Start the kubelet of its node, or correct what the last Event in `kubectl describe pod -n {namespace} {pod.name}` names."
     return restart_remedy(namespace, pod)
+
+
+def replica_remedy(namespace: str, pod: PodFacts) -> str:
+    """Like `pod_remedy`, for a controller or a reporter. Unlike a speaker, it needs no ports of its node."""
+    if pod.terminating:
+        return pod_remedy(namespace, pod)
+    if not pod.scheduled:
+        return (
+            "Uncordon a node, or free the requested CPU and memory on one. The Event FailedScheduling in "
+            f"`kubectl describe pod -n {namespace} {pod.name}` says why no node fits."
+        )
+    if _has_crashed(namespace, pod):
+        return f"Correct the flag or the file that the last line of {log_command(namespace, pod, previous=True)} names."
+    return pod_remedy(namespace, pod)
+
+
+def _has_crashed(namespace: str, pod: PodFacts) -> bool:
+    fault = start_fault(namespace, pod)
+    if fault is not None:
+        return fault.advice.remedy is Start.CRASH
+    return bool(pod.restarts) and pod.phase == "Running"
 
 
 def unready_remedy(code: str, namespace: str, pod: PodFacts | None) -> str:

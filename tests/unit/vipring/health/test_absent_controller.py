@@ -1,5 +1,6 @@
 """What the finding ControllerAbsent advises."""
 
+import pytest
 from msgspec.structs import replace
 
 from tests.clusters import Cluster, snapshot
@@ -27,3 +28,17 @@ def test_a_pod_that_fails_on_a_live_node_comes_first() -> None:
     assert advice(LOST, failing).startswith(
         f"Set the container's image (now {failing.image}) to one that node n1"
     )
+
+
+@pytest.mark.parametrize(
+    ("fault", "command"),
+    [
+        ({"waiting": "CrashLoopBackOff"}, "`kubectl logs -n metallb-system controller-n1 --previous`"),
+        ({"scheduled": False, "phase": "Pending"}, "`kubectl describe pod -n metallb-system controller-n1`"),
+    ],
+    ids=["crashing", "unscheduled"],
+)
+def test_the_ports_of_the_node_are_not_blamed_because_a_controller_needs_none(fault, command) -> None:
+    remedy = advice(replace(Cluster().pod("controller", "n1"), ready=False, **fault))
+    assert command in remedy
+    assert "7946" not in remedy

@@ -116,7 +116,10 @@ def test_a_kernel_answers_if_most_of_five_relays_reach_it(failing, answers):
 
 def test_an_older_table_does_not_revive_a_node_that_kubernetes_and_the_ring_have_lost():
     stale = {"nodes name=n3 ready": "Unknown", "table ring members name=n3 state": "alive"}
-    assert conditions(cluster(stale, dead=["n3"]))["n3"] == ("down", "the node's kubelet no longer reports to Kubernetes")
+    assert conditions(cluster(stale, dead=["n3"]))["n3"] == (
+        "down",
+        "the node's kubelet no longer reports to Kubernetes",
+    )
 
 
 def test_the_asked_speaker_is_not_down_although_it_has_left_the_ring():

@@ -126,6 +126,12 @@ def test_frrs_default_is_not_blamed_for_ibgp():
     assert ("inbound filter" in remedy, "ebgp" in remedy) == (True, False)
 
 
+def test_a_filter_on_the_segment_is_sought_at_the_owner_although_another_node_is_suspected():
+    found = finding_of(tried(LAYER2, **NODE_PORTS_WORK | {"failing": ("n2",)}))
+    assert found.nodes == ("n2",)
+    assert "because that is not the address of n3" in found.remedy
+
+
 def test_every_suspect_has_a_remedy():
     assert set(REMEDIES) == set(Suspect)
 
