@@ -86,7 +86,8 @@ async def attempt(address: str, port: int) -> Ending:
 
 def _failure(opened: socket.socket, number: int | None) -> Ending:
     outcome = _OUTCOMES.get(number, "unreachable")
-    if (icmp := _icmp_error(opened)) is None:
+    icmp = _take_icmp_error(opened)
+    if icmp is None:
         # The BSDs and macOS report failed ARP or NDP resolution as EHOSTDOWN.
         return Ending(outcome, "noNeighbour" if number == errno.EHOSTDOWN else "")
     reason, sender = icmp
@@ -97,8 +98,8 @@ def _failure(opened: socket.socket, number: int | None) -> Ending:
     return Ending("unreachable" if outcome == "noRoute" else outcome, reason, sender)
 
 
-def _icmp_error(opened: socket.socket) -> tuple[Reason, str] | None:
-    """The meaning and the sender of the ICMP error that ended the connection."""
+def _take_icmp_error(opened: socket.socket) -> tuple[Reason, str] | None:
+    """Take the ICMP error that ended the connection from the socket's queue, and return its meaning and sender."""
     if sys.platform == "linux":
         with suppress(OSError):
             for level, kind, data in opened.recvmsg(0, 512, socket.MSG_ERRQUEUE)[1]:

@@ -26,7 +26,10 @@ def doctor(
         bool,
         typer.Option(
             "--connect",
-            help="Open a connection from here to the first TCP port of each Service, and to its NodePort if that fails.",
+            help=(
+                "Open a connection from here to the first TCP port of each Service, "
+                "and to its NodePort if that fails."
+            ),
         ),
     ] = False,
     bundle: Annotated[

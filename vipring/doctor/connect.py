@@ -27,41 +27,45 @@ async def connect_all(
     waiting = iter(enumerate(wanted))
     sockets = asyncio.Semaphore(AT_ONCE)
 
-    async def limited(address: str, port: int) -> Ending:
+    async def connect(address: str, port: int) -> Ending:
         async with sockets:
             return await attempt(address, port)
 
-    async def failures(address: str, port: int, tries: int) -> list[Ending]:
-        endings = await asyncio.gather(*(limited(address, port) for _ in range(tries)))
-        return [each for each in endings if each.outcome != "connected"]
+    async def try_repeatedly(address: str, port: int, tries: int) -> list[Ending]:
+        endings = await asyncio.gather(*(connect(address, port) for _ in range(tries)))
+        return [ending for ending in endings if ending.outcome != "connected"]
 
-    async def tried(share: NodeTrial, port: int) -> NodeTrial:
-        return replace(share, failures=len(await failures(share.address, port, share.tries)))
+    async def try_node_port(share: NodeTrial, port: int) -> NodeTrial:
+        failed = await try_repeatedly(share.address, port, share.tries)
+        return replace(share, failures=len(failed))
 
-    async def compared(failed: Connection) -> Connection:
+    async def compare_node_ports(failed: Connection) -> Connection:
         beside, others = await asyncio.gather(
-            limited(failed.node_address, failed.node_port),
-            asyncio.gather(*(tried(other, failed.node_port) for other in failed.others)),
+            connect(failed.node_address, failed.node_port),
+            asyncio.gather(*(try_node_port(other, failed.node_port) for other in failed.others)),
         )
         return replace(failed, node_outcome=beside.outcome, others=tuple(others))
 
     async def work() -> None:
-        for place, each in waiting:
+        for place, connection in waiting:
             progress(f"connecting to address {place + 1} of {len(wanted)}")
             failed, shares = await asyncio.gather(
-                failures(each.address, each.port, 1 + each.repeats),
-                asyncio.gather(*(tried(share, each.node_port) for share in each.shares)),
+                try_repeatedly(connection.address, connection.port, 1 + connection.repeats),
+                asyncio.gather(*(try_node_port(share, connection.node_port) for share in connection.shares)),
             )
             outcome, reason, reported_by = failed[0] if failed else Ending("connected")
-            needed = each.node_port and outcome not in {"connected", "noRoute"}
+            if connection.node_port and outcome not in {"connected", "noRoute"}:
+                compared = await compare_node_ports(connection)
+            else:
+                compared = replace(connection, others=())
             done[place] = replace(
-                await compared(each) if needed else replace(each, others=()),
+                compared,
                 outcome=outcome,
                 reason=reason,
                 reported_by=reported_by,
                 shares=tuple(shares),
                 failures=len(failed),
-                source=source_towards(each.address) if failed else "",
+                source=source_towards(connection.address) if failed else "",
             )
 
     async with anyio.create_task_group() as tasks:

@@ -33,7 +33,9 @@ async def gather(
     left_out: dict[str, str] = {}
     if not snapshot.failure:
         left_out |= await failures_of(reader.object_reads(), 3 * LOG_WAIT_S, progress)
-        left_out |= await failures_of(reader.log_reads(left_out), LOG_WAIT_S, progress)
+        log_reads, skipped = reader.log_reads()
+        left_out |= skipped
+        left_out |= await failures_of(log_reads, LOG_WAIT_S, progress)
     objects = sorted(map(reduced, reader.objects), key=lambda tree: (tree["kind"], tree["metadata"]["name"]))
     state = msgspec.to_builtins([snapshot, journals, left_out])
     without = Censor(
@@ -54,8 +56,10 @@ class _Reader:
     def __init__(self, client: ApiClient, snapshot: Snapshot) -> None:
         self._client = client
         self._namespace = snapshot.namespace
-        pods = [each.pod for each in snapshot.speakers] + [each.pod for each in snapshot.controllers]
-        pods += (each.pod for each in snapshot.reporters)
+        pods = [speaker.pod for speaker in snapshot.speakers] + [
+            controller.pod for controller in snapshot.controllers
+        ]
+        pods += (reporter.pod for reporter in snapshot.reporters)
         self._pods = {pod.name for pod in pods if pod is not None}
         self.objects: list[Tree] = []
         self.logs: dict[str, str] = {}
@@ -76,25 +80,29 @@ class _Reader:
     async def _list(self, ref: Ref, keep: Callable[[Tree], bool]) -> None:
         self.objects += filter(keep, ref.typed(await listed(self._client, ref, Tree)))
 
-    def log_reads(self, left_out: dict[str, str]) -> Reads:
+    def log_reads(self) -> tuple[Reads, dict[str, str]]:
         """Return functions that fetch each vipring Pod's log, and its previous log after a restart.
 
-        The logs of other programs are skipped, with a note in `left_out`. They may contain passwords, as MetalLB's do.
+        The second value has a note on each skipped log. Those of other programs may contain passwords, as MetalLB's do.
         This command reads no Secret, so it would not know which strings to redact.
         """
         runs: list[tuple[str, RunningPod, str, bool]] = []
+        skipped = {}
         for pod in (msgspec.convert(tree, RunningPod) for tree in self.objects if tree["kind"] == "Pod"):
             name = f"{pod.spec.node_name}/{pod.metadata.name}"
-            ours = next((each.name for each in pod.spec.containers if each.role), None)
+            ours = next((container.name for container in pod.spec.containers if container.role), None)
             if ours is None:
-                left_out[f"the log of {name}"] = "it is not vipring's, and may hold passwords"
+                skipped[f"the log of {name}"] = "it is not vipring's, and may hold passwords"
                 continue
             runs.append((name, pod, ours, False))
             if pod.restarts:
                 runs.append((f"{name}/previous", pod, ours, True))
-        return {f"the log of {run[0]}": partial(self._log, *run, LOG_LINES // len(runs)) for run in runs}
+        reads: Reads = {
+            f"the log of {run[0]}": partial(self._read_log, *run, LOG_LINES // len(runs)) for run in runs
+        }
+        return reads, skipped
 
-    async def _log(self, name: str, pod: RunningPod, container: str, previous: bool, lines: int) -> None:
+    async def _read_log(self, name: str, pod: RunningPod, container: str, previous: bool, lines: int) -> None:
         path = f"{Ref('Pod', self._namespace, pod.metadata.name).path}/log"
         params = {"container": container, "tailLines": str(lines), "previous": str(previous).lower()}
         self.logs[name] = (await self._client.raw("GET", path, **params)).decode(errors="replace")

@@ -82,15 +82,16 @@ def from_cluster(where: Where, namespace: str | None, wanted: Wanted, *, as_json
 async def examine(where: Where, wanted: Wanted, progress: Progress) -> tuple[Snapshot, bundle.Bundle | None]:
     """Take a snapshot with doctor's extra data, and build a support bundle if wanted. Raises SourceError."""
     async with collector(where) as opened:
-        snapshot, journals = await opened.snapshot(progress), Journals()
+        snapshot = await opened.snapshot(progress)
         if snapshot.failure:
             return snapshot, None
         progress("reading the cluster's objects")
         seen = await inspect(
             opened.client, snapshot, opened.pods, before_install=wanted.pre, api_address=wanted.api_address
         )
+        journals = Journals()
         if not wanted.pre:
-            journals = await _journals(where, opened, snapshot, progress)
+            journals = await _read_journals(where, opened, snapshot, progress)
             seen = _with_moves(seen, journals)
         if wanted.connect:
             tried = await connect_all(wanted_connections(replace(snapshot, inspection=seen)), progress)
@@ -102,11 +103,11 @@ async def examine(where: Where, wanted: Wanted, progress: Progress) -> tuple[Sna
         return snapshot, await gather(opened.client, snapshot, journals, progress)
 
 
-async def _journals(where: Where, opened: Collector, snapshot: Snapshot, progress: Progress) -> Journals:
+async def _read_journals(where: Where, opened: Collector, snapshot: Snapshot, progress: Progress) -> Journals:
     """Fetch the event journals, skipping speakers and reporters that did not respond for the snapshot."""
     reader = timeline.Collector(where)
     heard = snapshot.heard()
-    answering = {each.pod.name for each in snapshot.reporters if each.status is not None}
+    answering = {reporter.pod.name for reporter in snapshot.reporters if reporter.status is not None}
     await reader.poll(
         opened.client,
         (pod for pod in opened.pods if pod.spec.node_name in heard),
@@ -130,8 +131,8 @@ def _print(found: Diagnosis, where: Where, *, as_json: bool) -> int:
         print_json(found)
     else:
         show_verdict(console, found.verdict, found.summary)
-        for each in found.findings:
-            show_finding(console, each, where.advice)
+        for finding in found.findings:
+            show_finding(console, finding, where.advice)
     return EXIT_STATUS[found.verdict]
 
 

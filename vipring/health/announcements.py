@@ -61,15 +61,17 @@ def routing(route: RouteStatus, heard: Mapping[str, SpeakerStatus]) -> Routing:
         if node not in heard:
             unknown.append(node)
             continue
-        own = next((each for each in heard[node].routes if each.address == route.address), None)
+        own = next((entry for entry in heard[node].routes if entry.address == route.address), None)
         sent = own.routes if own is not None else ()
-        reached = {each.peer for each in sent if each.next_hop is not None}
-        for peer in dict.fromkeys(each.peer for each in sent):
-            peers.setdefault(peer, []).extend([node] if peer in reached else [])
+        reached = {offer.peer for offer in sent if offer.next_hop is not None}
+        for peer in dict.fromkeys(offer.peer for offer in sent):
+            senders = peers.setdefault(peer, [])
+            if peer in reached:
+                senders.append(node)
         if reached:
             announcing.append(node)
         elif sent:
-            failing[node] = "; ".join(dict.fromkeys(f"{each.peer}: {each.why}" for each in sent))
+            failing[node] = "; ".join(dict.fromkeys(f"{offer.peer}: {offer.why}" for offer in sent))
         elif own is None or node not in own.nodes or heard[node].peers:
             failing[node] = "its own speaker has no route for the address"
         else:
@@ -83,9 +85,9 @@ def metallb_nodes(status: SpeakerStatus) -> list[str]:
     They are recognised as live ring members that advertise no vipring version.
     """
     return [
-        each.name
-        for each in status.ring.members
-        if each.state == "alive" and not (each.version or each.is_self)
+        member.name
+        for member in status.ring.members
+        if member.state == "alive" and not (member.version or member.is_self)
     ]
 
 
@@ -121,7 +123,8 @@ def by_owner(owner: str, view: VipStatus | None, own: SpeakerStatus) -> Announce
 
 def missing_interfaces(known: Announcement) -> str:
     """Return a message that the owner has none of the interfaces that the L2Advertisement names."""
-    wanted, own = few(known.wanted_interfaces), few(known.own_interfaces)
+    wanted = few(known.wanted_interfaces)
+    own = few(known.own_interfaces)
     return f"the L2Advertisement's `interfaces` names {wanted}, but the owner {known.owner} can announce only on {own}"
 
 

@@ -18,7 +18,8 @@ __all__ = ["Bundle", "BundleError", "evaluating", "read", "read_snapshot", "writ
 class Bundle(Header, frozen=True, kw_only=True):
     """A bug report. `written_by` is the command's version, and `journals` are what `timeline --from` reads.
 
-    `objects` are the configuration, Pods and Services. `logs` are by Pod, and `left_out` says what could not be read, and why.
+    `objects` are the configuration, Pods and Services. `logs` are by Pod, and `left_out` says what could not be read,
+    and why.
     """
 
     format: str = FORMAT

@@ -156,7 +156,10 @@ class Connection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     @property
     def network(self) -> tuple[str, bool]:
-        """The pool, and whether the address is IPv6: the key for addresses that share a path from the user's machine."""
+        """The pool, and whether the address is IPv6.
+
+        Addresses that agree in both share a path from the user's machine.
+        """
         return self.pool, ":" in self.address
 
     @property
@@ -185,7 +188,8 @@ class Inspection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     `ingress_classes` are the IngressClasses and GatewayClasses, by kind and name.
     `ingress_backends` are the Services behind an Ingress.
     `pooled_vips` are kube-vip's own addresses inside a pool.
-    `api_hosts` has the API server's host in each object that control-plane nodes need to start, or "" if that is unknown.
+    `api_hosts` has the API server's host in each object that control-plane nodes need to start, or "" if it is
+    unknown.
     `certified` are the IP addresses in the API server's certificate. Both are read only for the API servers' address.
     `unchecked` maps each check whose data is missing to the reason.
     """

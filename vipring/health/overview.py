@@ -142,7 +142,8 @@ def overview(snapshot: Snapshot) -> Overview:
     """Evaluate a snapshot into overall health, findings and the tables of `vipring status`."""
     found = findings(snapshot)
     leader = snapshot.leader()
-    speakers, addresses = tuple(_speakers(snapshot)), tuple(address_rows(snapshot))
+    speakers = tuple(_speakers(snapshot))
+    addresses = tuple(address_rows(snapshot))
     return Overview(
         verdict=verdict(found),
         summary=_summary(found, speakers, addresses, uninformed=_is_uninformed(snapshot)),
@@ -154,8 +155,8 @@ def overview(snapshot: Snapshot) -> Overview:
         speakers=speakers,
         controllers=tuple(_controllers(snapshot)),
         pools=tuple(
-            PoolRow(name=each.name, used=each.addresses, capacity=each.capacity, services=each.services)
-            for each in (leader.pools if leader is not None else ())
+            PoolRow(name=pool.name, used=pool.addresses, capacity=pool.capacity, services=pool.services)
+            for pool in (leader.pools if leader is not None else ())
         ),
         peers=tuple(_peers(snapshot)),
         addresses=addresses,
@@ -167,16 +168,16 @@ def overview(snapshot: Snapshot) -> Overview:
 
 def verdict(found: Sequence[Finding]) -> Verdict:
     """Derive the overall health from the findings. A known fault takes precedence over "unknown"."""
-    severities = {each.severity for each in found if not CATALOG[each.id].blind}
+    severities = {finding.severity for finding in found if not CATALOG[finding.id].blind}
     if "error" in severities:
         return "affected"
     if "warning" in severities:
         return "atRisk"
-    return "unknown" if any(CATALOG[each.id].blind for each in found) else "well"
+    return "unknown" if any(CATALOG[finding.id].blind for finding in found) else "well"
 
 
 def _is_settled(found: Sequence[Finding]) -> bool:
-    return not any(CATALOG[each.id].passing for each in found)
+    return not any(CATALOG[finding.id].passing for finding in found)
 
 
 def _is_uninformed(snapshot: Snapshot) -> bool:
@@ -194,15 +195,15 @@ def _summary(
     judged = verdict(found)
     if judged == "unknown":
         return "Cannot tell whether all is well."
-    announced = sum(each.state == "announced" or each.reason == BOTH_ANSWER for each in addresses)
-    ready = sum(each.state in {"ready", "maintenance"} for each in speakers)
-    asked = sum(each.state != "notAsked" for each in speakers)
+    announced = sum(row.state == "announced" or row.reason == BOTH_ANSWER for row in addresses)
+    ready = sum(row.state in {"ready", "maintenance"} for row in speakers)
+    asked = sum(row.state != "notAsked" for row in speakers)
     served = f"{announced} of {counted(len(addresses), 'address')} announced"
-    unknown = sum(each.state == "unknown" for each in addresses)
+    unknown = sum(row.state == "unknown" for row in addresses)
     if addresses and unknown == len(addresses):
         served = f"{counted(unknown, 'address')} not confirmed"
         unknown = 0
-    elif not addresses and any(CATALOG[each.id].blind for each in found):
+    elif not addresses and any(CATALOG[finding.id].blind for finding in found):
         served = "addresses unknown"
     elif not addresses and uninformed:
         served = "no address is announced"
@@ -213,14 +214,14 @@ def _summary(
         figures += f", {counted(unknown, 'address')} not confirmed"
     # With a single node no address can move, so omit the caveats about the relay.
     beside = ("", NO_RELAY, NO_POD_AVOIDANCE) if len(speakers) < 2 else ("",)
-    caveats = dict.fromkeys(text for each in found if (text := CATALOG[each.id].caveat) not in beside)
+    caveats = dict.fromkeys(text for finding in found if (text := CATALOG[finding.id].caveat) not in beside)
     if judged == "well" and caveats:
         return f"There is no error or warning, but {', and '.join(caveats)}: {figures}."
     if judged == "well":
         return f"All is well{'' if _is_settled(found) else ' so far'}: {figures}."
     if judged == "atRisk":
         return f"Clients are at risk: {figures}."
-    affected = len({key for each in found if each.severity == "error" for key in each.services})
+    affected = len({key for finding in found if finding.severity == "error" for key in finding.services})
     whose = f" of {counted(affected, 'Service')}" if affected else ""
     return f"Clients{whose} are affected: {figures}."
 
@@ -229,7 +230,9 @@ def _speakers(snapshot: Snapshot) -> Iterator[SpeakerRow]:
     heard = snapshot.heard()
     missed = snapshot.missed()
     known = conditions(snapshot)
-    members = {each.name: each for each in snapshot.table.ring.members} if snapshot.table is not None else {}
+    members = (
+        {member.name: member for member in snapshot.table.ring.members} if snapshot.table is not None else {}
+    )
     for speaker in snapshot.speakers:
         status = heard.get(speaker.node)
         pod = speaker.pod
@@ -272,39 +275,48 @@ def _speakers(snapshot: Snapshot) -> Iterator[SpeakerRow]:
 
 def _controllers(snapshot: Snapshot) -> Iterator[ControllerRow]:
     known = controller_conditions(snapshot)
-    for each in snapshot.controllers:
-        state, reason = known[each.pod.name]
-        version = each.status.version if each.status is not None else ""
+    for controller in snapshot.controllers:
+        state, reason = known[controller.pod.name]
+        version = controller.status.version if controller.status is not None else ""
         yield ControllerRow(
-            pod=each.pod.name, node=each.pod.node, state=state, reason=reason, version=version
+            pod=controller.pod.name, node=controller.pod.node, state=state, reason=reason, version=version
         )
 
 
 def _reporters(snapshot: Snapshot) -> Iterator[ReporterRow]:
     known = reporter_conditions(snapshot)
-    for each in snapshot.reporters:
-        state, reason = known[each.pod.name]
+    for reporter in snapshot.reporters:
+        state, reason = known[reporter.pod.name]
         yield ReporterRow(
-            pod=each.pod.name,
-            node=each.pod.node,
+            pod=reporter.pod.name,
+            node=reporter.pod.node,
             state=state,
             reason=reason,
-            version=each.status.version if each.status is not None else "",
-            obstacles=tuple(one.code for one in each.status.obstacles) if each.status is not None else (),
+            version=reporter.status.version if reporter.status is not None else "",
+            obstacles=tuple(obstacle.code for obstacle in reporter.status.obstacles)
+            if reporter.status is not None
+            else (),
         )
 
 
 def _peers(snapshot: Snapshot) -> Iterator[PeerRow]:
     routers: dict[tuple[str, int], list[SessionRow]] = {}
     for node, status in snapshot.heard().items():
-        for each in status.peers:
+        for session in status.peers:
             error = (
-                each.error if each.state != ESTABLISHED or codes.bfd_fault(each) == BfdFault.NOT_UP else ""
+                session.error
+                if session.state != ESTABLISHED or codes.bfd_fault(session) == BfdFault.NOT_UP
+                else ""
             )
             row = SessionRow(
-                node=node, state=each.state, since=each.since, routes=each.routes, bfd=each.bfd, error=error
+                node=node,
+                state=session.state,
+                since=session.since,
+                routes=session.routes,
+                bfd=session.bfd,
+                error=error,
             )
-            routers.setdefault((codes.router(each), each.peer_asn), []).append(row)
+            routers.setdefault((codes.router(session), session.peer_asn), []).append(row)
     for (peer, asn), sessions in sorted(routers.items()):
-        established = sum(each.state == ESTABLISHED for each in sessions)
+        established = sum(session.state == ESTABLISHED for session in sessions)
         yield PeerRow(peer=peer, asn=asn, established=established, sessions=tuple(sessions))

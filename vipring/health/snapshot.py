@@ -220,7 +220,10 @@ class DaemonSetFacts(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=Tr
     scheduled: int = 0
     updated: int = 0
     max_unavailable: int = 0
-    """How many nodes without a ready Pod stop a rolling update. 0 under OnDelete, and in a snapshot from before 0.7.0."""
+    """How many nodes without a ready Pod stop a rolling update.
+
+    It is 0 under OnDelete, and in a snapshot from before 0.7.0.
+    """
     failed_create: str = ""
     """The message of its latest Event, if that is a FailedCreate. It is read only while Pods are missing."""
 
@@ -263,15 +266,20 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, di
     """The extra data for `vipring forecast`. Bundles have it since 0.8.0."""
 
     def missed(self) -> dict[str, str]:
-        """The nodes that most of the other speakers do not see alive: each is suspect, dead, left, or absent from the ring."""
+        """The nodes that most of the other speakers do not see alive.
+
+        Each is suspect, dead, left, or absent from the ring.
+        """
         return dict(self._missed)
 
     @cached_property
     def _missed(self) -> dict[str, str]:
-        rings = {node: each.ring for node, each in self._voters().items() if each.ring.enabled}
+        rings = {node: status.ring for node, status in self._voters().items() if status.ring.enabled}
         votes: dict[str, Counter[str]] = defaultdict(Counter)
         for ring in rings.values():
-            states = dict.fromkeys(ring.missing, "absent") | {each.name: each.state for each in ring.members}
+            states = dict.fromkeys(ring.missing, "absent") | {
+                member.name: member.state for member in ring.members
+            }
             for node, state in states.items():
                 if state != "alive":
                     votes[node][state] += 1
@@ -287,19 +295,23 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, di
         An old status whose refresh is still in flight is dropped once most speakers no longer see that node alive.
         """
         gone = (
-            self._missed.keys() - self._recent.keys() if any(each.late for each in self.speakers) else set()
+            self._missed.keys() - self._recent.keys()
+            if any(speaker.late for speaker in self.speakers)
+            else set()
         )
         return {
-            each.node: each.status
-            for each in self.speakers
-            if each.status is not None and not (each.late and each.node in gone)
+            speaker.node: speaker.status
+            for speaker in self.speakers
+            if speaker.status is not None and not (speaker.late and speaker.node in gone)
         }
 
     def lossy_nodes(self) -> set[str]:
         """Return the nodes that leave their addresses to others because of packet loss."""
         # Also read the members in `table`, which is complete, because a lossy node's own speaker may not have answered.
         statuses = filter(None, (*self.heard().values(), self.table))
-        return {member.name for each in statuses for member in each.ring.members if member.yields_for_loss}
+        return {
+            member.name for status in statuses for member in status.ring.members if member.yields_for_loss
+        }
 
     def member_age_s(self, node: str) -> float:
         """Return the seconds since the node's membership state changed, or 0 if no speaker lists the node.
@@ -320,7 +332,9 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, di
     @cached_property
     def _recent(self) -> dict[str, SpeakerStatus]:
         answers = [
-            (self.age_s(each.answered), each.node, each.status) for each in self.speakers if each.status
+            (self.age_s(speaker.answered), speaker.node, speaker.status)
+            for speaker in self.speakers
+            if speaker.status
         ]
         newest_s = min((age_s for age_s, _, _ in answers), default=0.0)
         return {node: status for age_s, node, status in answers if age_s <= newest_s + RECENT_S}
@@ -333,17 +347,31 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, di
         """
         if not is_large(len(self.speakers)):
             return self._recent
-        newest_first = sorted(self.speakers, key=lambda each: self.age_s(each.answered))
-        answers = [(each.node, each.status) for each in newest_first if each.status]
+        newest_first = sorted(self.speakers, key=lambda speaker: self.age_s(speaker.answered))
+        answers = [(speaker.node, speaker.status) for speaker in newest_first if speaker.status]
         return dict(answers[: len(answers) // 2]) | self._recent
 
     def leader(self) -> ControllerStatus | None:
         """Return the status of the leading controller, or None if no leader responded."""
-        return next((each.status for each in self.controllers if each.status and each.status.at_work), None)
+        return next(
+            (
+                controller.status
+                for controller in self.controllers
+                if controller.status and controller.status.at_work
+            ),
+            None,
+        )
 
     def leader_pod(self) -> PodFacts | None:
         """Return the Pod of the leading controller, or None if no leader responded."""
-        return next((each.pod for each in self.controllers if each.status and each.status.at_work), None)
+        return next(
+            (
+                controller.pod
+                for controller in self.controllers
+                if controller.status and controller.status.at_work
+            ),
+            None,
+        )
 
     def compared(self) -> Comparison:
         """Return `comparison`, or an empty one if the compared controller is no longer the leader."""
@@ -352,11 +380,11 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, di
 
     def announces_class(self, service: ServiceFacts) -> bool:
         """Return whether any speaker serves the Service's loadBalancerClass."""
-        return any(is_served(service.lb_class, each) for each in self._speaker_classes)
+        return any(is_served(service.lb_class, lb_class) for lb_class in self._speaker_classes)
 
     @cached_property
     def _speaker_classes(self) -> set[str]:
-        return {each.pod.lb_class or "" for each in self.speakers if each.pod}
+        return {speaker.pod.lb_class or "" for speaker in self.speakers if speaker.pod}
 
     def age_s(self, since: str) -> float:
         """Return the seconds from the RFC 3339 time `since` to the snapshot, or infinity if it is invalid."""
@@ -366,7 +394,7 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, di
 def seconds_between(earlier: str, later: str) -> float:
     """Return the seconds from one RFC 3339 time to another, or infinity if either is invalid."""
     try:
-        first, second = (datetime.fromisoformat(each) for each in (earlier, later))
+        first, second = (datetime.fromisoformat(text) for text in (earlier, later))
     except ValueError:
         return float("inf")
     return (

@@ -47,7 +47,7 @@ _REMEDIES: Final[dict[str, Remedy]] = {
     INTERFACE_MISSING: Announcement.INTERFACE_MISSING,
     "conflicted": Announcement.ADDRESS_CONFLICT,
     **dict.fromkeys(_NOT_TAKEN.values(), Owner.ROUTES_NOT_TAKEN),
-    **{each.value: each for each in Owner},
+    **{remedy.value: remedy for remedy in Owner},
 }
 """The remedy for an unannounced row's reason: a text of this module, or an owner's code before its comma."""
 
@@ -55,9 +55,9 @@ _REMEDIES: Final[dict[str, Remedy]] = {
 class AddressRow(msgspec.Struct, frozen=True, kw_only=True):
     """One address. `protocol` is layer2, bgp, layer2+bgp, or empty if nothing advertises it.
 
-    `state` is announced, moving, conflict, unannounced or unknown; `reason` says why. `owner`, `successor` and `since` are
-    those of layer 2. `node_count` nodes announce it by BGP, and `nodes` are the first few of them. `shares` has each
-    node's fraction of new connections, if the address is spread.
+    `state` is announced, moving, conflict, unannounced or unknown; `reason` says why. `owner`, `successor` and `since`
+    are those of layer 2. `node_count` nodes announce it by BGP, and `nodes` are the first few of them. `shares` has
+    each node's fraction of new connections, if the address is spread.
     """
 
     address: str
@@ -97,11 +97,11 @@ class _Words:
 
         They still report themselves as the owners of addresses that they have handed over.
         """
-        self.gone = {node for node, each in known.items() if each.state in {"down", "absent"}}
+        self.gone = {node for node, condition in known.items() if condition.state in {"down", "absent"}}
         self.gone |= snapshot.missed().keys() - self.heard.keys()
-        self._answer_s = {each.node: snapshot.age_s(each.answered) for each in snapshot.speakers}
+        self._answer_s = {speaker.node: snapshot.age_s(speaker.answered) for speaker in snapshot.speakers}
         self._table_s = snapshot.age_s(snapshot.table_answered)
-        moves = [self._age_s(node, each.last_move) for node, each in self.heard.items()]
+        moves = [self._age_s(node, status.last_move) for node, status in self.heard.items()]
         if snapshot.table is not None:
             moves.append(self._table_s + seconds_between(snapshot.table.last_move, snapshot.table.now))
         self._move_s = min(moves, default=math.inf)
@@ -119,13 +119,13 @@ class _Words:
         heard = [self.heard[node] for node in nodes if node in self.heard]
         if not nodes:
             return "unannounced", _NO_PEER
-        if any(_carries(each, version) for each in heard):
+        if any(_carries(status, version) for status in heard):
             return "announced", ""
         if not heard and self.gone.issuperset(nodes):
             return "moving", ""
         if any(node not in self.heard and node not in self.gone for node in nodes):
             return "unknown", "no node has confirmed a session"
-        if any(session.state != ESTABLISHED for each in heard for session in each.peers):
+        if any(session.state != ESTABLISHED for status in heard for session in status.peers):
             return "unannounced", NO_SESSION
         return "unannounced", _NOT_TAKEN[version]
 
@@ -138,7 +138,7 @@ class _Words:
         Each report must have been fetched at least MOVE_S after the latest change that any of them shows.
         """
         began_s = min(
-            self._age_s(node, each.claim.since if each.claim else each.since) for node, each in views.items()
+            self._age_s(node, view.claim.since if view.claim else view.since) for node, view in views.items()
         )
         return began_s - max(self._answer_s[node] for node in views) >= MOVE_S
 
@@ -157,20 +157,24 @@ def routing_nodes(row: AddressStatus, table: SpeakerStatus) -> tuple[str, ...]:
 
 def _carries(status: SpeakerStatus, version: int) -> bool:
     if status.routed_versions is None:
-        return any(each.state == ESTABLISHED for each in status.peers)
+        return any(session.state == ESTABLISHED for session in status.peers)
     return version in status.routed_versions
 
 
 def _without_speakers(snapshot: Snapshot) -> list[AddressRow]:
     """Build the address rows from the Services alone, for when no speaker responds and any table is stale."""
     ours = {key for row in (snapshot.table.addresses if snapshot.table else ()) for key in row.services}
-    services = (each for each in snapshot.services if is_served(each.lb_class, "") or each.key in ours)
-    hidden = any(each.state in {"silent", "down", "metallb"} for each in conditions(snapshot).values())
+    services = (
+        service for service in snapshot.services if is_served(service.lb_class, "") or service.key in ours
+    )
+    hidden = any(
+        condition.state in {"silent", "down", "metallb"} for condition in conditions(snapshot).values()
+    )
     state, reason = (
         ("unknown", "no speaker answers") if hidden or snapshot.failure else ("unannounced", _NO_SPEAKER)
     )
     return _unadvertised(
-        ((address, each.key) for each in services for address in each.addresses), state, reason
+        ((address, service.key) for service in services for address in service.addresses), state, reason
     )
 
 
@@ -190,26 +194,33 @@ def address_rows(snapshot: Snapshot) -> list[AddressRow]:
     if table is None:
         return []
     words = _Words(snapshot)
-    unserved = {each.service: each for each in table.unserved if each.problem}
+    unserved = {diagnosis.service: diagnosis for diagnosis in table.unserved if diagnosis.problem}
     rows = []
     shares = shares_by_address(snapshot)
-    for each in table.addresses:
-        row = _by_layer2(each, words, table) if each.elected else _by_bgp(each, words, table)
-        if problem := next((unserved[key] for key in each.services if key in unserved), None):
+    for entry in table.addresses:
+        row = _by_layer2(entry, words, table) if entry.elected else _by_bgp(entry, words, table)
+        if problem := next((unserved[key] for key in entry.services if key in unserved), None):
             row = replace(row, state="unannounced", reason=why_unannounced(problem))
         rows.append(replace(row, shares=shares[row.address]) if row.address in shares else row)
     listed = {row.address for row in rows}
-    unlisted = ((address, each.service) for each in table.unserved for address in each.addresses)
+    unlisted = (
+        (address, diagnosis.service) for diagnosis in table.unserved for address in diagnosis.addresses
+    )
     others = (pair for pair in unlisted if pair[0] not in listed)
-    pools = {address: each.pools[0] for each in table.unserved if each.pools for address in each.addresses}
+    pools = {
+        address: diagnosis.pools[0]
+        for diagnosis in table.unserved
+        if diagnosis.pools
+        for address in diagnosis.addresses
+    }
     unadvertised = _unadvertised(others, "unannounced", "nothing advertises it")
     return rows + [replace(row, pool=pools.get(row.address, "")) for row in unadvertised]
 
 
 def _by_layer2(row: AddressStatus, words: _Words, table: SpeakerStatus) -> AddressRow:
     views = words.of.get(row.address, {})
-    announcing = {node: each for node, each in views.items() if each.announcing}
-    elected = [node for node, each in views.items() if each.owner == node]
+    announcing = {node: vip for node, vip in views.items() if vip.announcing}
+    elected = [node for node, vip in views.items() if vip.owner == node]
     owner = row.owner if row.owner in announcing else next(iter((*announcing, *elected)), row.owner)
     view = views.get(owner or "")
     if len(announcing) > 1:
@@ -283,12 +294,12 @@ def check_addresses(snapshot: Snapshot) -> Iterator[Finding]:
             _NO_SPEAKER,
             # If speakers have Pods that do not run, their own finding replaces this one. So these are starting.
             WAIT if snapshot.speakers else advice_in(snapshot, Owner.NO_SPEAKER).text,
-            nodes=(each.node for each in snapshot.speakers),
+            nodes=(speaker.node for speaker in snapshot.speakers),
             services=(key for row in rows.values() for key in row.services),
         )
         return
     views = _Words(snapshot).of
-    unserved = {each.service for each in snapshot.table.unserved if each.problem}
+    unserved = {diagnosis.service for diagnosis in snapshot.table.unserved if diagnosis.problem}
 
     def found(kind: str, addresses: list[str], cause: str, remedy: str, nodes: list[str]) -> Finding:
         keys = [key for address in addresses for key in rows[address].services]
@@ -344,7 +355,7 @@ def _of_two_owners(nodes: list[str], views: list[dict[str, VipStatus]]) -> tuple
     An unfinished handover gets its own text, because the speakers then agree on the owner.
     """
     cause = f"more than one node announces: {few(nodes)}"
-    claims = ((node, view.claim) for each in views for node, view in each.items() if view.announcing)
+    claims = ((node, view.claim) for by_node in views for node, view in by_node.items() if view.announcing)
     if former := sorted({node for node, claim in claims if claim and claim.state == "handingOver"}):
         return (
             f"{cause}; the handover from {few(former)} has not ended",
@@ -359,28 +370,32 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
     leader = snapshot.leader()
     if table is None or not table.unserved or not snapshot.heard():
         return
-    created = {each.key: each.created for each in snapshot.services}
+    created = {service.key: service.created for service in snapshot.services}
     # New Services get some time before they are reported. One that is missing from the fetched Service list was created
     # after that fetch, so the list's age stands in for the Service's age.
     unlisted_s = snapshot.age_s(snapshot.services_listed)
     patience_s = {"noIPAllocated": FIRST_S if leader is None else WAITING_S, "noReadyEndpoint": POD_START_S}
     meant = snapshot.inspection.meant if snapshot.inspection is not None else {}
     alike: dict[tuple[str, bool, str], list[ServiceDiagnosis]] = {}
-    for each in table.unserved:
-        age_s = snapshot.age_s(created[each.service]) if each.service in created else unlisted_s
-        problem = each.problem or ("" if each.ready_endpoints else "noReadyEndpoint")
-        if problem in {"", "noConfig", "noPools"} or (leader is not None and each.service in leader.pending):
+    for diagnosis in table.unserved:
+        age_s = snapshot.age_s(created[diagnosis.service]) if diagnosis.service in created else unlisted_s
+        problem = diagnosis.problem or ("" if diagnosis.ready_endpoints else "noReadyEndpoint")
+        if problem in {"", "noConfig", "noPools"} or (
+            leader is not None and diagnosis.service in leader.pending
+        ):
             continue
-        in_grace = problem == "noIPAllocated" and leader is not None and each.service in leader.waiting
+        in_grace = problem == "noIPAllocated" and leader is not None and diagnosis.service in leader.waiting
         if in_grace or age_s < patience_s.get(problem, -math.inf):
             problem = ""
-        empty = problem == "noReadyEndpoint" and not each.endpoints
+        empty = problem == "noReadyEndpoint" and not diagnosis.endpoints
         # A Service whose selector is probably wrong must not hide among those that are scaled to zero.
-        suspect = each.service in meant and bool(meant[each.service].labels or meant[each.service].elsewhere)
-        detail = each.service if suspect else each.why_code
-        alike.setdefault((problem, empty, detail if problem else ""), []).append(each)
+        suspect = diagnosis.service in meant and bool(
+            meant[diagnosis.service].labels or meant[diagnosis.service].elsewhere
+        )
+        detail = diagnosis.service if suspect else diagnosis.why_code
+        alike.setdefault((problem, empty, detail if problem else ""), []).append(diagnosis)
     for (problem, empty, _), services in alike.items():
-        keys = [each.service for each in services]
+        keys = [service.service for service in services]
         what = named("Service", keys)
         first = replace(services[0], problem=problem)
         if not problem:
@@ -394,8 +409,14 @@ def check_services(snapshot: Snapshot) -> Iterator[Finding]:
         if empty:
             cause = _without_pods(meant.get(first.service))
         elif problem == "noIPAllocated" and leader is not None and leader.waiting_writes:
-            cause = f"no address: the controller has {counted(leader.waiting_writes, 'write')} waiting for the API server"
-            remedy = "Give the controller the right to patch services/status, or repair the admission webhook that its log names."
+            cause = (
+                f"no address: the controller has {counted(leader.waiting_writes, 'write')} waiting "
+                "for the API server"
+            )
+            remedy = (
+                "Give the controller the right to patch services/status, "
+                "or repair the admission webhook that its log names."
+            )
         elif problem == "noMatchingAdvertisement" and (stray := _naming_unknown_pool(snapshot)):
             cause = (
                 f"{missing(first, table, snapshot.namespace)}; "
@@ -415,7 +436,10 @@ def _without_pods(meant: MeantWorkload | None) -> str:
         why = "it is scaled to zero, its selector is wrong or missing, or no Pod has started"
     elif meant.labels:
         labels = shown(",".join(f"{key}={value}" for key, value in meant.labels.items()))
-        why = f"its selector matches no Deployment or DaemonSet, but the Pods of {meant.name} have the similar labels {labels}"
+        why = (
+            "its selector matches no Deployment or DaemonSet, "
+            f"but the Pods of {meant.name} have the similar labels {labels}"
+        )
     elif meant.elsewhere:
         why = f"its selector matches {meant.name}, but a Service selects only Pods of its own namespace"
     else:
@@ -428,4 +452,6 @@ def _without_pods(meant: MeantWorkload | None) -> str:
 
 
 def _naming_unknown_pool(snapshot: Snapshot) -> ResourceFacts | None:
-    return next((each for each in snapshot.resources if each.is_read and each.unknown_pools), None)
+    return next(
+        (resource for resource in snapshot.resources if resource.is_read and resource.unknown_pools), None
+    )

@@ -46,9 +46,22 @@ def api_address_row(snapshot: Snapshot, rows: Iterable[AddressRow] = ()) -> ApiA
     if leader is None or (kept := leader.api_servers) is None:
         return None
     address = next(
-        (one for each in snapshot.services if each.key == kept.service for one in each.addresses), ""
+        (
+            address
+            for service in snapshot.services
+            if service.key == kept.service
+            for address in service.addresses
+        ),
+        "",
     )
-    row = next((each for each in rows if each.address == address and each.state != "unannounced"), None)
+    row = next(
+        (
+            candidate
+            for candidate in rows
+            if candidate.address == address and candidate.state != "unannounced"
+        ),
+        None,
+    )
     owners = () if row is None else (row.owner,) if row.owner else row.nodes
     return ApiAddressRow(service=kept.service, address=address, owners=owners, servers=kept.servers)
 
@@ -59,7 +72,7 @@ def check_api_class(snapshot: Snapshot) -> Iterator[Finding]:
     seen = snapshot.inspection
     if row is None or seen is None:
         return
-    if not any(each.key == row.service and each.lb_class is None for each in snapshot.services):
+    if not any(service.key == row.service and service.lb_class is None for service in snapshot.services):
         return
     if _runs_service_lb(seen):
         threat = f"ServiceLB runs, and will {_TAKES_PORT}"
@@ -78,7 +91,7 @@ def check_api_class(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _runs_service_lb(seen: Inspection) -> bool:
-    return any(each.product == SERVICE_LB for each in seen.balancers)
+    return any(balancer.product == SERVICE_LB for balancer in seen.balancers)
 
 
 def _distribution_with_service_lb(seen: Inspection) -> str:
@@ -90,7 +103,7 @@ def check_api_address(snapshot: Snapshot) -> Iterator[Finding]:
     if (row := api_address_row(snapshot)) is None or (address := parsed(row.address)) is None:
         return
     seen = snapshot.inspection or Inspection()
-    if strangers := [each.address for each in row.servers if not each.node]:
+    if strangers := [server.address for server in row.servers if not server.node]:
         yield finding(
             "ApiServerWithoutNode",
             f"address {address}",
@@ -109,7 +122,7 @@ def check_planned_address(snapshot: Snapshot) -> Iterator[Finding]:
     seen = snapshot.inspection or Inspection()
     if (address := parsed(seen.planned_api_address)) is None:
         return
-    has_class = any(each.pod.lb_class for each in snapshot.controllers)
+    has_class = any(controller.pod.lb_class for controller in snapshot.controllers)
     # check_api_class judges a Service that exists already.
     # A ServiceLB without a Service has no DaemonSet, so it cannot be seen.
     runs = "runs" if _runs_service_lb(seen) else "may be on" if _distribution_with_service_lb(seen) else ""
@@ -129,7 +142,8 @@ def _needed_to_start(seen: Inspection, address: Address) -> Iterator[Finding]:
     users: list[str] = []
     for host, objects in grouped((host, name) for name, host in sorted(seen.api_hosts.items())):
         if (literal := parsed(host)) is not None:
-            users += objects if literal == address else ()
+            if literal == address:
+                users += objects
         elif not (answers := seen.resolved.get(host)):
             yield _unknown_host(host, objects, address)
         elif address in map(parsed, answers):
@@ -138,7 +152,8 @@ def _needed_to_start(seen: Inspection, address: Address) -> Iterator[Finding]:
         yield finding(
             "ApiAddressNeededToStart",
             f"address {address}",
-            f"control-plane nodes need it to start, because it is named in {few(sorted(users))}; after a power failure, they would wait for ever",
+            f"control-plane nodes need it to start, because it is named in {few(sorted(users))}; "
+            "after a power failure, they would wait for ever",
             "Point those objects at each node's own API server, or leave this address to kube-vip or keepalived "
             "and give vipring another one.",
         )
@@ -150,7 +165,8 @@ def _unknown_host(host: str, objects: Sequence[str], address: Address) -> Findin
         return not_checked(
             what,
             f"you may not read a ConfigMap in the environment of {few(objects)}",
-            "Run doctor with the right to read it, or check by hand that it does not set KUBERNETES_SERVICE_HOST to this address.",
+            "Run doctor with the right to read it, "
+            "or check by hand that it does not set KUBERNETES_SERVICE_HOST to this address.",
         )
     return not_checked(
         what,
@@ -174,7 +190,7 @@ def _ipvs_workers(
 ) -> Iterator[Finding]:
     everywhere = seen.kube_proxy is not None and seen.kube_proxy.ipvs
     reported = {node for node, status in snapshot.heard().items() if reports_ipvs(status)}
-    workers = (each.name for each in snapshot.nodes if not each.control_plane)
+    workers = (node.name for node in snapshot.nodes if not node.control_plane)
     if affected := sorted(name for name in workers if everywhere or name in reported):
         yield finding(
             "ApiAddressInIpvsMode",

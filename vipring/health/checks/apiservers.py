@@ -28,6 +28,7 @@ def check_api_servers(snapshot: Snapshot) -> Iterator[Finding]:
         yield of_nodes(
             "ApiServerCheckOff",
             nodes,
-            f"the check of the node's own API server is off ({reason}), so if that server fails, the API servers' address takes longer to move to another node",
+            f"the check of the node's own API server is off ({reason}), so if that server fails, "
+            "the API servers' address takes longer to move to another node",
             "let the speakers read /readyz of each API server; see docs/api-address.md",
         )

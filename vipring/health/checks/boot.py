@@ -27,10 +27,10 @@ _RESTART: Final = "kubectl delete pod -n kube-system -l k8s-app=kube-proxy --fie
 
 def check_boot_waits(snapshot: Snapshot) -> Iterator[Finding]:
     """Report speakers that wait after a boot, grouped by reason and by whether they announce meanwhile."""
-    waits = {node: each.wait for node, each in snapshot.heard().items() if each.wait is not None}
+    waits = {node: status.wait for node, status in snapshot.heard().items() if status.wait is not None}
     for (reason, (awaited, suspect)), keeps in product(_AWAITED.items(), (False, True)):
         if nodes := [
-            node for node, each in waits.items() if (each.reason, each.keeps_addresses) == (reason, keeps)
+            node for node, wait in waits.items() if (wait.reason, wait.keeps_addresses) == (reason, keeps)
         ]:
             effect = (
                 "but announces its layer 2 addresses" if keeps else "and leaves its addresses to other nodes"
@@ -50,8 +50,8 @@ def check_lost_rules(snapshot: Snapshot) -> Iterator[Finding]:
 
     This is an error even after their addresses have moved, because their Pods reach no Service.
     """
-    waits = {node: each.wait for node, each in snapshot.heard().items() if each.wait is not None}
-    if nodes := [node for node, each in waits.items() if each.reason == KUBE_PROXY_LOST]:
+    waits = {node: status.wait for node, status in snapshot.heard().items() if status.wait is not None}
+    if nodes := [node for node, wait in waits.items() if wait.reason == KUBE_PROXY_LOST]:
         effect = (
             "no other node can take over its addresses"
             if any(waits[node].keeps_addresses for node in nodes)
@@ -60,8 +60,10 @@ def check_lost_rules(snapshot: Snapshot) -> Iterator[Finding]:
         yield of_nodes(
             "KubeProxyRulesLost",
             nodes,
-            f"kube-proxy's rules are missing, as after a firewall's reload, so the node forwards to no Service; {effect}",
-            f"restart kube-proxy there: `{_RESTART.format(nodes[0])}`; keep the firewall from running `nft flush ruleset`",
+            "kube-proxy's rules are missing, as after a firewall's reload, "
+            f"so the node forwards to no Service; {effect}",
+            f"restart kube-proxy there: `{_RESTART.format(nodes[0])}`; "
+            "keep the firewall from running `nft flush ruleset`",
         )
 
 

@@ -31,7 +31,8 @@ def controller_conditions(snapshot: Snapshot) -> dict[str, Condition]:
     """Return each controller's state and its reason, keyed by Pod name. `ControllerRow` lists the states."""
     down = down_nodes(snapshot)
     return {
-        each.pod.name: _condition(snapshot, each, down=each.pod.node in down) for each in snapshot.controllers
+        controller.pod.name: _condition(snapshot, controller, down=controller.pod.node in down)
+        for controller in snapshot.controllers
     }
 
 
@@ -53,10 +54,10 @@ def check_controllers(snapshot: Snapshot) -> Iterator[Finding]:
     if snapshot.by_url:
         return
     known = controller_conditions(snapshot)
-    pods = {each.pod.name: each.pod for each in snapshot.controllers}
+    pods = {controller.pod.name: controller.pod for controller in snapshot.controllers}
 
     def having(*states: State) -> list[str]:
-        return [name for name, each in known.items() if each.state in states]
+        return [name for name, condition in known.items() if condition.state in states]
 
     if silent := having("silent"):
         cause = f"it is ready, but does not answer through the API server: {known[silent[0]].reason}"
@@ -66,7 +67,9 @@ def check_controllers(snapshot: Snapshot) -> Iterator[Finding]:
     if starting := having("starting"):
         cause = f"it is starting or being replaced: {known[starting[0]].reason}"
         yield finding("PodStarting", named("controller", starting), cause, WAIT)
-    if not pods and any(snapshot.age_s(each.created) < WAITING_S for each in snapshot.daemon_sets):
+    if not pods and any(
+        snapshot.age_s(daemon_set.created) < WAITING_S for daemon_set in snapshot.daemon_sets
+    ):
         yield finding("PodStarting", "the controller", "it has no Pod yet", WAIT)
         return
     if not having("leader", "standby", "starting", "silent", "notReady"):
@@ -88,11 +91,14 @@ def _absent(snapshot: Snapshot, known: dict[str, Condition]) -> Finding:
     For a Pod on a dead node, the remedy is forced deletion: its log cannot be read, it lingers for minutes, and it
     blocks an update with the Recreate strategy.
     """
-    pods = [each.pod for each in snapshot.controllers]
+    pods = [controller.pod for controller in snapshot.controllers]
     namespace = snapshot.namespace
     cause = f"none runs, so {_NO_ADDRESS}"
     if not pods:
-        remedy = f"Give the controller's Deployment in namespace {namespace} at least one replica. If it already has one, correct the error in the Event FailedCreate, which `kubectl describe replicaset -n {namespace}` shows."
+        remedy = (
+            f"Give the controller's Deployment in namespace {namespace} at least one replica. If it already has one, "
+            f"correct the error in the Event FailedCreate, which `kubectl describe replicaset -n {namespace}` shows."
+        )
         return finding("ControllerAbsent", "the controller", cause, remedy)
     names = [pod.name for pod in pods]
     first = next((pod for pod in pods if known[pod.name].state != "down"), pods[0])
@@ -114,12 +120,19 @@ def _is_new_or_ending(snapshot: Snapshot, pod: PodFacts) -> bool:
 
 
 def _without_leader(snapshot: Snapshot, known: dict[str, Condition]) -> Iterator[Finding]:
-    standby = next((each for each in snapshot.controllers if each.status is not None), None)
+    standby = next((controller for controller in snapshot.controllers if controller.status is not None), None)
     if standby is None or standby.status is None:
         return
     cause = why_no_leader(standby.status)
-    holder = next((each.pod for each in snapshot.controllers if each.pod.name == standby.status.holder), None)
-    replacing = any(_is_new_or_ending(snapshot, each.pod) for each in snapshot.controllers)
+    holder = next(
+        (
+            controller.pod
+            for controller in snapshot.controllers
+            if controller.pod.name == standby.status.holder
+        ),
+        None,
+    )
+    replacing = any(_is_new_or_ending(snapshot, controller.pod) for controller in snapshot.controllers)
     released = holder is None or known[holder.name].state == "standby"
     if replacing and released and not standby.status.api_errors:
         yield finding("PodStarting", "the controller", cause, WAIT)
@@ -150,18 +163,23 @@ def check_allocation(snapshot: Snapshot) -> Iterator[Finding]:
         yield of_services("ServicePending", keys, cause, remedy, severity="note")
     # Do not warn about pools with fewer than ten addresses, which are usually meant to be full.
     full = [
-        each for each in leader.pools if each.capacity >= 10 and each.addresses > ALMOST_FULL * each.capacity
+        pool for pool in leader.pools if pool.capacity >= 10 and pool.addresses > ALMOST_FULL * pool.capacity
     ]
     if full and not exhausted:
-        cause = f"{full[0].name} has {counted(full[0].capacity - full[0].addresses, 'address')} left of {full[0].capacity}"
-        remedy = advice_in(snapshot, Allocation.POOL_EXHAUSTED, pools=(full[0].name,)).text
-        yield finding("PoolAlmostFull", named("pool", [each.name for each in full]), cause, remedy)
+        first = full[0]
+        cause = f"{first.name} has {counted(first.capacity - first.addresses, 'address')} left of {first.capacity}"
+        remedy = advice_in(snapshot, Allocation.POOL_EXHAUSTED, pools=(first.name,)).text
+        yield finding("PoolAlmostFull", named("pool", [pool.name for pool in full]), cause, remedy)
 
 
 def check_cancelled_writes(snapshot: Snapshot) -> Iterator[Finding]:
     """Report Services whose status write the Lease has cancelled repeatedly. One late renewal is no fault."""
-    counts = [each.status.cancelled_writes for each in snapshot.controllers if each.status is not None]
-    if keys := sorted({key for each in counts for key, times in each.items() if times > 1}):
+    counts = [
+        controller.status.cancelled_writes
+        for controller in snapshot.controllers
+        if controller.status is not None
+    ]
+    if keys := sorted({key for by_service in counts for key, times in by_service.items() if times > 1}):
         cause = "the controller cannot renew its Lease in time, so it cancels the write of the status again and again"
         remedy = "find what slows down the API server's writes, such as etcd's disk or an admission webhook"
         yield of_services("WritesCancelled", keys, cause, remedy)
@@ -173,10 +191,10 @@ def check_staleness(snapshot: Snapshot) -> Iterator[Finding]:
     leader = snapshot.leader()
     if not compared.differences or leader is None or "services" in leader.api_errors:
         return
-    faults = grouped((_fault(each), each.service) for each in compared.differences)
+    faults = grouped((_fault(difference), difference.service) for difference in compared.differences)
     cause = "; ".join(fault.format(few(keys)) for fault, keys in faults)
     # List only existing Services as affected. A deleted one that the controller still caches has no clients.
-    present = [each.service for each in compared.differences if each.listed is not None]
+    present = [difference.service for difference in compared.differences if difference.listed is not None]
     yield finding(
         "ControllerStale",
         f"controller {compared.controller}",

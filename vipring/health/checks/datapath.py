@@ -74,7 +74,7 @@ def wanted_connections(snapshot: Snapshot) -> list[Connection]:
     running = [node for node in snapshot.heard() if node in hosts]
     found = []
     for row, service in _announced(snapshot):
-        if port := next((each for each in service.ports if each.protocol == "TCP"), None):
+        if port := next((port for port in service.ports if port.protocol == "TCP"), None):
             node = row.owner or row.nodes[0]
             # With the policy Local, the NodePort of a node without a Pod fails by design.
             able = (
@@ -82,7 +82,7 @@ def wanted_connections(snapshot: Snapshot) -> list[Connection]:
                 *with_pods.get(service.key, ()),
                 *(() if service.local else running[: OTHER_NODES + 1]),
             )
-            others = [each for each in dict.fromkeys(able) if each != node and each in running]
+            others = [other for other in dict.fromkeys(able) if other != node and other in running]
             found.append(
                 Connection(
                     service=service.key,
@@ -95,7 +95,7 @@ def wanted_connections(snapshot: Snapshot) -> list[Connection]:
                     node_address=hosts.get(node, ""),
                     node_port=port.node_port if node in hosts else 0,
                     others=tuple(
-                        NodeTrial(node=each, address=hosts[each], tries=1) for each in others[:OTHER_NODES]
+                        NodeTrial(node=other, address=hosts[other], tries=1) for other in others[:OTHER_NODES]
                     ),
                 )
             )
@@ -107,19 +107,21 @@ def _with_dead_endpoints(connections: Iterable[Connection], snapshot: Snapshot) 
 
     A single attempt would probably reach a live Pod and miss the fault.
     """
-    dead = {key: set(each.nodes) for each in check_dead_endpoints(snapshot) for key in each.services}
-    endpoints = {each.service: each for each in snapshot.endpoints}
+    dead = {key: set(found.nodes) for found in check_dead_endpoints(snapshot) for key in found.services}
+    endpoints = {facts.service: facts for facts in snapshot.endpoints}
     thorough = 0
-    for each in connections:
-        ready = endpoints.get(each.service)
-        nodes = [node for node, _ in ready.suspect if node in dead.get(each.service, ())] if ready else []
+    for connection in connections:
+        ready = endpoints.get(connection.service)
+        nodes = (
+            [node for node, _ in ready.suspect if node in dead.get(connection.service, ())] if ready else []
+        )
         if ready is None or not nodes:
-            yield each
+            yield connection
             continue
         thorough += 1
         tries = max(_tries(len(nodes) / (len(ready.suspect) + ready.others)), NODE_TRIES)
-        repeats = max(each.repeats, tries - 1) if thorough <= THOROUGH else each.repeats
-        yield replace(each, dead_nodes=tuple(sorted(set(nodes))), repeats=repeats)
+        repeats = max(connection.repeats, tries - 1) if thorough <= THOROUGH else connection.repeats
+        yield replace(connection, dead_nodes=tuple(sorted(set(nodes))), repeats=repeats)
 
 
 def _with_shares(
@@ -127,16 +129,16 @@ def _with_shares(
 ) -> Iterator[Connection]:
     thorough = 0
     tried = set[str]()
-    for each in connections:
-        parts = {node: part for node, part in sorted(shares.get(each.address, {}).items()) if part > 0}
-        if parts.keys() <= {each.owner}:
-            yield each
+    for connection in connections:
+        parts = {node: part for node, part in sorted(shares.get(connection.address, {}).items()) if part > 0}
+        if parts.keys() <= {connection.owner}:
+            yield connection
             continue
-        testable = parts.keys() & hosts.keys() if each.node_port else set()
+        testable = parts.keys() & hosts.keys() if connection.node_port else set()
         repeats = 0
         if thorough < THOROUGH or testable - tried:
-            thorough = thorough + 1
-            tried = tried | testable
+            thorough += 1
+            tried |= testable
             repeats = _tries(min(parts.values())) - 1
         else:
             testable = set()
@@ -144,7 +146,7 @@ def _with_shares(
             NodeTrial(node=node, address=hosts.get(node, ""), tries=NODE_TRIES * (node in testable))
             for node in parts
         )
-        yield replace(each, shares=tuple(trials), repeats=repeats, others=())
+        yield replace(connection, shares=tuple(trials), repeats=repeats, others=())
 
 
 def _tries(share: float) -> int:
@@ -153,7 +155,7 @@ def _tries(share: float) -> int:
 
 def _announced(snapshot: Snapshot) -> Iterator[tuple[AddressStatus, ServiceFacts]]:
     """Yield each announced address with each of its Services. Other checks report unannounced addresses."""
-    services = {each.key: each for each in snapshot.services}
+    services = {service.key: service for service in snapshot.services}
     withheld = {
         vip.address
         for node, status in snapshot.heard().items()
@@ -161,7 +163,7 @@ def _announced(snapshot: Snapshot) -> Iterator[tuple[AddressStatus, ServiceFacts
         if vip.owner == node and not vip.announcing
     }
     table = snapshot.table
-    unserved = {each.service for each in table.unserved} if table else set()
+    unserved = {diagnosis.service for diagnosis in table.unserved} if table else set()
     for row in table.addresses if table else ():
         if parsed(row.address) and ((row.owner and row.address not in withheld) or row.nodes):
             yield from (
@@ -189,16 +191,20 @@ class _Evidence:
 
     def __init__(self, connections: Sequence[Connection], failures: Mapping[Connection, Failure]) -> None:
         self.failures = failures
-        self.blocked = {node for each in connections for node in _blocked(each)}
-        self.node_ports = {each.node for each in connections if each.node_outcome == "connected"}
-        self.suspects = {each: suspects_of(failure) for each, failure in failures.items()}
+        self.blocked = {node for connection in connections for node in _blocked(connection)}
+        self.node_ports = {
+            connection.node for connection in connections if connection.node_outcome == "connected"
+        }
+        self.suspects = {connection: suspects_of(failure) for connection, failure in failures.items()}
         self.owners_in: dict[tuple[str, bool], set[str]] = {}
-        for each in connections:
-            self.owners_in.setdefault(each.network, set()).add(each.owner)
+        for connection in connections:
+            self.owners_in.setdefault(connection.network, set()).add(connection.owner)
         self.walled_in: dict[tuple[str, bool], set[str]] = {}
-        for each, suspects in self.suspects.items():
-            if suspects[0] is Suspect.NODE_FIREWALL and not (each.opened or each.restricted):
-                self.walled_in.setdefault(each.network, set()).update(failures[each].failing_nodes)
+        for connection, suspects in self.suspects.items():
+            if suspects[0] is Suspect.NODE_FIREWALL and not (connection.opened or connection.restricted):
+                self.walled_in.setdefault(connection.network, set()).update(
+                    failures[connection].failing_nodes
+                )
 
     def fault(self, failed: Connection) -> _Fault:
         """Locate the cause of a failed connection."""
@@ -211,7 +217,10 @@ class _Evidence:
         # Endpoints on a dead node are not the cause if every repeated connection fails while the NodePort works.
         by_chance = failed.opened or not failed.repeats or failed.node_outcome != "connected"
         if failed.dead_nodes and arrives and by_chance and not failed.unresolved:
-            cause = f"connections to {{}} fail while it has ready endpoints on {few(failed.dead_nodes)}, where the speaker is down"
+            cause = (
+                f"connections to {{}} fail while it has ready endpoints on {few(failed.dead_nodes)}, "
+                "where the speaker is down"
+            )
             return _Fault(named("node", failed.dead_nodes), cause, (Suspect.DEAD_NODE,), failed.dead_nodes)
         # An ARP failure points to the owner: only it answers ARP, even if connections are spread over several nodes.
         alone = len(self.owners_in[failed.network]) == 1
@@ -257,14 +266,14 @@ class _Evidence:
         `arrives` is whether any test connection to the same pool and IP version succeeded. Returns None if none did
         and the tests of the NodePorts show no cause either.
         """
-        nodes = tuple(each.node for each in failed.shares)
-        compared = any(each.tries for each in failed.shares)
+        nodes = tuple(trial.node for trial in failed.shares)
+        compared = any(trial.tries for trial in failed.shares)
         if blocked := _blocked(failed) if compared else tuple(filter(self.blocked.__contains__, nodes)):
             cause = f"the NodePort fails on {few(blocked)} but works on other nodes with a share of {{}}"
             return _Fault(named("node", blocked), cause, _NOT_FORWARDED, blocked)
         service = f"Service {failed.service}"
-        known = tuple(each for each in suspects if each in OF_SERVICE)
-        if any(0 < each.failures < each.tries for each in failed.shares):
+        known = tuple(suspect for suspect in suspects if suspect in OF_SERVICE)
+        if any(0 < trial.failures < trial.tries for trial in failed.shares):
             cause = "some connections to {} fail, and some to its NodePorts"
             return _Fault(service, cause, (*known, Suspect.SOME_PODS, Suspect.POD_NETWORK))
         if failed.outcome == failed.node_outcome == "refused":
@@ -310,12 +319,12 @@ def _blocked(connection: Connection) -> tuple[str, ...]:
     The result is empty if that applies to most tested nodes. It is also empty if the other nodes fail so often that
     this could be chance: with externalTrafficPolicy Cluster, a healthy node sometimes picks a Pod on a broken one.
     """
-    tried = [each for each in connection.shares if each.tries]
-    blocked = tuple(each.node for each in tried if each.failures == each.tries)
-    others = [each for each in tried if each.node not in blocked]
+    tried = [trial for trial in connection.shares if trial.tries]
+    blocked = tuple(trial.node for trial in tried if trial.failures == trial.tries)
+    others = [trial for trial in tried if trial.node not in blocked]
     if not blocked or len(blocked) > len(others):
         return ()
-    rate = sum(each.failures for each in others) / sum(each.tries for each in others)
+    rate = sum(trial.failures for trial in others) / sum(trial.tries for trial in others)
     return blocked if len(tried) * rate**NODE_TRIES < _BY_CHANCE else ()
 
 
@@ -326,16 +335,16 @@ def check_connections(snapshot: Snapshot) -> Iterator[Finding]:
         return
     failures = failures_in(snapshot, connections)
     evidence = _Evidence(connections, failures)
-    tried = {each.service for each in connections}
+    tried = {connection.service for connection in connections}
     # Skip addresses with ipMode Proxy or an owner outside their subnet, which have more specific findings.
     proxied = proxied_addresses(snapshot)
-    remote = {each.address for each in remote_addresses(snapshot) if each.failed}
+    remote = {misplaced.address for misplaced in remote_addresses(snapshot) if misplaced.failed}
     connections = tuple(
-        each
-        for each in connections
-        if (each.service, each.address) not in proxied and each.address not in remote
+        connection
+        for connection in connections
+        if (connection.service, connection.address) not in proxied and connection.address not in remote
     )
-    failed = [each for each in connections if each.outcome != "connected"]
+    failed = [connection for connection in connections if connection.outcome != "connected"]
     faults: dict[_Fault, list[Suspicion]] = {}
 
     def add(fault: _Fault, connection: Connection) -> None:
@@ -343,47 +352,51 @@ def check_connections(snapshot: Snapshot) -> Iterator[Finding]:
         alike = fault._replace(suspects=fault.suspects[:1])
         faults.setdefault(alike, []).append(Suspicion(failures[connection], fault.suspects))
 
-    for each in failed:
-        if not each.restricted or each.opened:
-            add(evidence.fault(each), each)
+    for connection in failed:
+        if not connection.restricted or connection.opened:
+            add(evidence.fault(connection), connection)
     certain = {node for fault in faults if fault.certain for node in fault.nodes}
-    for each in connections:
+    for connection in connections:
         # Report failing NodePorts even if the address worked: ClientIP affinity sends this machine to one node only.
-        if each.outcome == "connected" and (blocked := tuple(n for n in _blocked(each) if n not in certain)):
+        if connection.outcome == "connected" and (
+            blocked := tuple(node for node in _blocked(connection) if node not in certain)
+        ):
             cause = f"{{}} is spread, and the NodePort fails on {few(blocked)}: other clients may fail there"
-            add(_Fault(named("node", blocked), cause, _NOT_FORWARDED, blocked, certain=False), each)
+            add(_Fault(named("node", blocked), cause, _NOT_FORWARDED, blocked, certain=False), connection)
     for fault, group in faults.items():
         yield finding(
             "ConnectionFailed",
             fault.what,
-            fault.cause.replace("{}", few(_named(each.failure.connection) for each in group)),
+            fault.cause.replace("{}", few(_named(suspicion.failure.connection) for suspicion in group)),
             remedy_for(group, fault.nodes or fault.suspected),
             nodes=fault.nodes,
-            services=(each.failure.connection.service for each in group),
+            services=(suspicion.failure.connection.service for suspicion in group),
             severity=None if fault.certain else "warning",
         )
-    yield from _restricted([failures[each] for each in failed if each.restricted and not each.opened])
-    if udp := sorted({each.key for _, each in _announced(snapshot)} - tried):
+    yield from _restricted(
+        [failures[connection] for connection in failed if connection.restricted and not connection.opened]
+    )
+    if udp := sorted({service.key for _, service in _announced(snapshot)} - tried):
         remedy = "Test it with a client of its own protocol, such as `dig` for DNS."
         yield not_checked(f"connections to {few(udp)}", "there is no TCP port", remedy)
 
 
 def _restricted(failures: Sequence[Failure]) -> Iterator[Finding]:
-    """Report the failures of Services with loadBalancerSourceRanges as notes, because the ranges may be meant to do that.
+    """Report the failures of Services with loadBalancerSourceRanges as notes.
 
-    Even a listed machine may be excluded, if a router translates its address.
+    The ranges may be meant to cause them. Even a listed machine may be excluded, if a router translates its address.
     """
     listed: list[Suspicion] = []
     unlisted: list[Failure] = []
-    for each in failures:
-        if covers(each.service.source_ranges, each.connection.source):
-            translated = () if each.is_near else (Suspect.SOURCE_TRANSLATED,)
-            listed.append(Suspicion(each, (*translated, *suspects_of(each))))
+    for failure in failures:
+        if covers(failure.service.source_ranges, failure.connection.source):
+            translated = () if failure.is_near else (Suspect.SOURCE_TRANSLATED,)
+            listed.append(Suspicion(failure, (*translated, *suspects_of(failure))))
         else:
-            unlisted.append(each)
+            unlisted.append(failure)
     if listed:
         why = "they fail, although loadBalancerSourceRanges lists this machine"
-        yield not_checked(_connections_to(each.failure for each in listed), why, remedy_for(listed))
+        yield not_checked(_connections_to(suspicion.failure for suspicion in listed), why, remedy_for(listed))
     if unlisted:
         source = unlisted[0].connection.source
         ranges = f"does not list this machine's address {source}" if source else "may exclude this machine"
@@ -392,7 +405,7 @@ def _restricted(failures: Sequence[Failure]) -> Iterator[Finding]:
 
 
 def _connections_to(failures: Iterable[Failure]) -> str:
-    return f"connections to {few(sorted({each.connection.service for each in failures}))}"
+    return f"connections to {few(sorted({failure.connection.service for failure in failures}))}"
 
 
 def _named(connection: Connection) -> str:

@@ -39,21 +39,23 @@ def check_dead_endpoints(snapshot: Snapshot) -> Iterator[Finding]:
         return
     dead = _dead_nodes(snapshot)
     marked = _just_marked(snapshot)
-    local = {each.key for each in snapshot.services if each.local}
+    local = {service.key for service in snapshot.services if service.local}
     ours = {key for row in snapshot.table.addresses for key in row.services}
     exposed = exposed_services(snapshot)
-    by_protocol = {each.key: exposed_protocol(each) for each in snapshot.services}
+    by_protocol = {service.key: exposed_protocol(service) for service in snapshot.services}
     nodes: dict[str, set[str]] = {}
     cases = []
-    for each in snapshot.endpoints:
-        nodes[each.service] = {node for node, pod in each.suspect if node in dead and pod not in marked}
-        if nodes[each.service] and each.service in ours and each.service not in local:
-            if not each.others and all(node in dead for node, _ in each.suspect):
-                cases.append((_LAST, each.service))
-            elif each.service in exposed:
-                cases.append((_UNAVOIDED, each.service))
-            elif protocol := by_protocol.get(each.service):
-                cases.append((protocol, each.service))
+    for endpoints in snapshot.endpoints:
+        nodes[endpoints.service] = {
+            node for node, pod in endpoints.suspect if node in dead and pod not in marked
+        }
+        if nodes[endpoints.service] and endpoints.service in ours and endpoints.service not in local:
+            if not endpoints.others and all(node in dead for node, _ in endpoints.suspect):
+                cases.append((_LAST, endpoints.service))
+            elif endpoints.service in exposed:
+                cases.append((_UNAVOIDED, endpoints.service))
+            elif protocol := by_protocol.get(endpoints.service):
+                cases.append((protocol, endpoints.service))
     for case, keys in grouped(cases):
         at_fault = sorted(set().union(*(nodes[key] for key in keys)))
         cause, remedy = _texts(snapshot, case, at_fault)
@@ -64,7 +66,7 @@ def check_dead_endpoints(snapshot: Snapshot) -> Iterator[Finding]:
 def exposed_services(snapshot: Snapshot) -> set[str]:
     """Return the Services whose new connections no relay steers away from a dead node's Pods."""
     # The relay cannot avoid dead Pods under ClientIP affinity, because kube-proxy picks the same Pod again.
-    exposed = {each.key for each in snapshot.services if each.sticky}
+    exposed = {service.key for service in snapshot.services if service.sticky}
     if snapshot.table is None:
         return exposed
     lacking = set(without_pod_avoidance(snapshot))
@@ -83,9 +85,9 @@ def exposed_protocol(service: ServiceFacts) -> str:
 
     This applies to any SCTP port, and to UDP ports outside `single_datagram_ports`. Returns "" without such a port.
     """
-    if any(each.protocol == "SCTP" for each in service.ports):
+    if any(port.protocol == "SCTP" for port in service.ports):
         return _SCTP
-    udp = {each.port for each in service.ports if each.protocol == "UDP"}
+    udp = {port.port for port in service.ports if port.protocol == "UDP"}
     return _UDP if udp.difference(service.single_datagram_ports) else ""
 
 
@@ -108,7 +110,7 @@ def _texts(snapshot: Snapshot, case: str, nodes: list[str]) -> tuple[str, str]:
     cause = f"some new {new} fail, because it has ready endpoints on {where}, and no relay avoids them"
     if not snapshot.reporters:
         return cause, f"{wait}; for the next time, {TURN_ON}"
-    if spared := next((each.spared for each in _open_reports(snapshot, nodes) if each.spared), None):
+    if spared := next((report.spared for report in _open_reports(snapshot, nodes) if report.spared), None):
         return (
             f"{cause}; the reporter spares some Pods: {spared_in_words(spared)}",
             f"{wait}; docs/website.md says which Pods the reporter can mark",
@@ -121,25 +123,25 @@ def _just_marked(snapshot: Snapshot) -> set[str]:
     """Return the Pods that the reporter marked not ready so recently that the listed endpoints may not show it."""
     within_s = snapshot.age_s(snapshot.endpoints_listed) + MARKING_S
     nodes = {
-        each.node
+        report.node
         for status in current_statuses(snapshot)
-        for each in status.reports
-        if seconds_between(each.at, status.now) < within_s
+        for report in status.reports
+        if seconds_between(report.at, status.now) < within_s
     }
     return {pod for pod, node in marked_pods(snapshot).items() if node in nodes}
 
 
 def _open_reports(snapshot: Snapshot, nodes: Collection[str]) -> list[ReportStatus]:
-    reports = (each for status in current_statuses(snapshot) for each in status.reports)
-    return [each for each in reports if each.node in nodes and not each.ending]
+    reports = (report for status in current_statuses(snapshot) for report in status.reports)
+    return [report for report in reports if report.node in nodes and not report.ending]
 
 
 def _dead_nodes(snapshot: Snapshot) -> set[str]:
     """Return the nodes whose speakers are down, except those with evidence that the node itself still runs."""
-    down = {node for node, each in conditions(snapshot).items() if each.state == "down"}
-    certain = lost_nodes(snapshot) | {each.node for each in _open_reports(snapshot, down)}
+    down = {node for node, condition in conditions(snapshot).items() if condition.state == "down"}
+    certain = lost_nodes(snapshot) | {report.node for report in _open_reports(snapshot, down)}
     # Use the relays' pings here. The reporter's silence proves nothing, as it skips nodes that it has never reached.
     pinged = kernel_answers(snapshot, down)
     # An unready speaker Pod on a Ready Node shows that the kubelet is alive, since only it can have set that state.
-    unready = {each.node for each in snapshot.speakers if each.pod and not each.pod.ready}
+    unready = {speaker.node for speaker in snapshot.speakers if speaker.pod and not speaker.pod.ready}
     return {node for node in down if node in certain or not pinged.get(node, node in unready)}

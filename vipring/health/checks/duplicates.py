@@ -26,15 +26,17 @@ def check_duplicates(snapshot: Snapshot) -> Iterator[Finding]:
         return
     # Check only pool addresses. Another load balancer, such as k3s's, may write node IPs into every Service's status.
     pooled = {row.address for row in table.addresses}
-    pooled.update(address for each in table.unserved if each.pools for address in each.addresses)
+    pooled.update(
+        address for diagnosis in table.unserved if diagnosis.pools for address in diagnosis.addresses
+    )
     having: dict[str, list[ServiceFacts]] = {}
-    for each in snapshot.services:
-        if snapshot.announces_class(each) and each.sharing is not None:
-            for address in pooled.intersection(each.addresses):
-                having.setdefault(address, []).append(each)
+    for service in snapshot.services:
+        if snapshot.announces_class(service) and service.sharing is not None:
+            for address in pooled.intersection(service.addresses):
+                having.setdefault(address, []).append(service)
     for address, services in sorted(having.items()):
         if len(services) > 1 and (why := _why_unrelated(services)):
-            keys = [each.key for each in services]
+            keys = [facts.key for facts in services]
             yield finding(
                 "DuplicateAddress",
                 f"address {address}",
@@ -47,17 +49,17 @@ def check_duplicates(snapshot: Snapshot) -> Iterator[Finding]:
 def _why_unrelated(services: Sequence[ServiceFacts]) -> str:
     terms = [*map(_terms, services)]
     if not all(map(terms[0].may_share, terms)):
-        if terms[0].sharing_key and len({each.sharing_key for each in terms}) == 1:
+        if terms[0].sharing_key and len({service_terms.sharing_key for service_terms in terms}) == 1:
             return (
                 "they do not have the same selector and externalTrafficPolicy, as the policy Local requires"
             )
         return "they have no common metallb.io/allow-shared-ip key"
-    ports = [port for each in terms for port in each.ports]
+    ports = [port for service_terms in terms for port in service_terms.ports]
     return "they have a port in common" if len(set(ports)) < len(ports) else ""
 
 
 def _terms(service: ServiceFacts) -> Terms:
-    ports = frozenset((each.protocol, each.port) for each in service.ports)
+    ports = frozenset((port.protocol, port.port) for port in service.ports)
     return Terms(ports, service.sharing or "", backend_key(service.selector, local=service.local))
 
 
@@ -84,7 +86,8 @@ def check_clashes(snapshot: Snapshot) -> Iterator[Finding]:
             "DuplicateAddress",
             f"address {use.address}",
             f"it is assigned to {few(use.holders)}, but {use.service} {how}, {effect}",
-            f"{'unless that is meant, ' * harmless}{remedy}, or move {few(use.holders)} to another address with {_ANNOTATION}",
+            f"{'unless that is meant, ' * harmless}{remedy}, "
+            f"or move {few(use.holders)} to another address with {_ANNOTATION}",
             services=(use.service, *use.holders),
             severity="note" if harmless else None,
         )
@@ -98,15 +101,15 @@ def check_external_ips(snapshot: Snapshot) -> Iterator[Finding]:
     rows = snapshot.table.addresses if snapshot.table is not None else ()
     ours = {key for row in rows for key in row.services}
     having = {
-        each.key: (each.gateway, [*each.external_ips])
-        for each in snapshot.services
-        if each.external_ips and each.key in ours
+        service.key: (service.gateway, [*service.external_ips])
+        for service in snapshot.services
+        if service.external_ips and service.key in ours
     }
     for use in _unassigned(snapshot, Via.EXTERNAL_IPS):
         having.setdefault(use.service, (use.gateway, []))[1].append(use.address)
     if not having:
         return
-    answered = {parse(each.address) for each in rows} | {parse(each.address) for each in snapshot.nodes}
+    answered = {parse(row.address) for row in rows} | {parse(node.address) for node in snapshot.nodes}
     for key, (gateway, texts) in having.items():
         if silent := [text for text in dict.fromkeys(texts) if parse(text) not in answered]:
             remedy = _in_gateway(gateway) if gateway else f"use {_ANNOTATION} instead"
@@ -122,11 +125,11 @@ def check_external_ips(snapshot: Snapshot) -> Iterator[Finding]:
 
 def check_other_classes(snapshot: Snapshot) -> Iterator[Finding]:
     """Pool addresses in the status of another load balancer's Services."""
-    nodes = {each.address for each in snapshot.nodes}
-    uses = [each for each in _unassigned(snapshot, Via.OTHER_CLASS) if each.address not in nodes]
-    classes = {each.key: each.lb_class for each in snapshot.services}
-    for gateway, keys in grouped(dict.fromkeys((each.gateway, each.service) for each in uses)):
-        own = [each for each in uses if each.gateway == gateway]
+    nodes = {node.address for node in snapshot.nodes}
+    uses = [use for use in _unassigned(snapshot, Via.OTHER_CLASS) if use.address not in nodes]
+    classes = {service.key: service.lb_class for service in snapshot.services}
+    for gateway, keys in grouped(dict.fromkeys((use.gateway, use.service) for use in uses)):
+        own = [use for use in uses if use.gateway == gateway]
         names = sorted({f'"{shown(classes.get(key) or "")}"' for key in keys})
         remedy = (
             _in_gateway(gateway) if gateway else "create the Service again with the class that vipring serves"
@@ -134,8 +137,9 @@ def check_other_classes(snapshot: Snapshot) -> Iterator[Finding]:
         yield of_services(
             "OtherClassInPool",
             keys,
-            f"vipring does not announce {few(each.address for each in own)} of "
-            f"{named('pool', sorted({each.pool for each in own}))}, because it does not serve the loadBalancerClass {few(names)}",
+            f"vipring does not announce {few(use.address for use in own)} of "
+            f"{named('pool', sorted({use.pool for use in own}))}, "
+            f"because it does not serve the loadBalancerClass {few(names)}",
             f"unless another load balancer announces these addresses, {remedy}",
         )
 
@@ -146,9 +150,9 @@ def _unassigned(snapshot: Snapshot, via: Via) -> list[Use]:
     `via` selects how the address is used, for example in spec.externalIPs. Pending Services are skipped: they are
     either about to be assigned the address, or reported by another check.
     """
-    waiting = {each.key for each in snapshot.services if not each.addresses}
+    waiting = {service.key for service in snapshot.services if not service.addresses}
     uses = snapshot.compared().uses
-    return [each for each in uses if each.via == via and not each.holders and each.service not in waiting]
+    return [use for use in uses if use.via == via and not use.holders and use.service not in waiting]
 
 
 def _in_gateway(name: str) -> str:
@@ -156,4 +160,7 @@ def _in_gateway(name: str) -> str:
 
     Editing the Gateway's Service would not help, because the Gateway's controller would undo the edit.
     """
-    return f"remove spec.addresses from the Gateway {name}, and put {_ANNOTATION} into its spec.infrastructure.annotations"
+    return (
+        f"remove spec.addresses from the Gateway {name}, "
+        f"and put {_ANNOTATION} into its spec.infrastructure.annotations"
+    )

@@ -66,7 +66,9 @@ def _obstacles(seen: Inspection) -> Iterator[Finding]:
             "CannotInstall", "cluster", obstacle, "upgrade Kubernetes, or configure vipring by its ConfigMap"
         )
     if seen.before_install:
-        for namespace in sorted({each.namespace for each in seen.balancers if each.product == METALLB}):
+        for namespace in sorted(
+            {balancer.namespace for balancer in seen.balancers if balancer.product == METALLB}
+        ):
             yield finding(
                 "CannotInstall",
                 f"namespace {namespace}",
@@ -77,21 +79,29 @@ def _obstacles(seen: Inspection) -> Iterator[Finding]:
 
 def _rivals(snapshot: Snapshot, seen: Inspection) -> Iterator[Balancer]:
     """Yield other load balancers that serve vipring's Services, except a MetalLB that vipring replaces."""
-    own = [each for each in seen.balancers if (each.product, each.namespace) == (VIPRING, snapshot.namespace)]
-    classes = {each.lb_class for each in own} or {""}
-    migrating = any(each.pod and each.pod.metallb for each in snapshot.speakers)
-    for each in seen.balancers:
-        replaced = seen.before_install or (migrating and each.namespace == snapshot.namespace)
-        if each not in own and each.lb_class in classes and not (each.product == METALLB and replaced):
-            yield each
+    own = [
+        balancer
+        for balancer in seen.balancers
+        if (balancer.product, balancer.namespace) == (VIPRING, snapshot.namespace)
+    ]
+    classes = {balancer.lb_class for balancer in own} or {""}
+    migrating = any(speaker.pod and speaker.pod.metallb for speaker in snapshot.speakers)
+    for balancer in seen.balancers:
+        replaced = seen.before_install or (migrating and balancer.namespace == snapshot.namespace)
+        if (
+            balancer not in own
+            and balancer.lb_class in classes
+            and not (balancer.product == METALLB and replaced)
+        ):
+            yield balancer
 
 
 def _other_balancers(snapshot: Snapshot, seen: Inspection) -> Iterator[Finding]:
     leader = snapshot.leader()
     contested = leader.contested if leader else {}
     rivals = grouped(
-        (each.product, f"{each.kind} {each.namespace}/{each.name}".replace(" /", " "))
-        for each in _rivals(snapshot, seen)
+        (balancer.product, f"{balancer.kind} {balancer.namespace}/{balancer.name}".replace(" /", " "))
+        for balancer in _rivals(snapshot, seen)
     )
     writes = f"overwrites the status of {few(contested)}"
     remedy = "disable it, or separate the two by loadBalancerClass"
@@ -111,17 +121,17 @@ def _other_balancers(snapshot: Snapshot, seen: Inspection) -> Iterator[Finding]:
 
 
 def _kube_vip(seen: Inspection) -> Iterator[Finding]:
-    for each in seen.pooled_vips:
+    for vip in seen.pooled_vips:
         yield finding(
             "KubeVipInPool",
-            f"pool {each.pool}",
-            f"it contains kube-vip's address {each.address}, so a Service could take the API servers' address",
-            f"take {each.address} out of the pool",
+            f"pool {vip.pool}",
+            f"it contains kube-vip's address {vip.address}, so a Service could take the API servers' address",
+            f"take {vip.address} out of the pool",
         )
 
 
 def _webhooks(seen: Inspection) -> Iterator[Finding]:
-    served = {each.namespace for each in seen.balancers if each.product == METALLB}
+    served = {balancer.namespace for balancer in seen.balancers if balancer.product == METALLB}
     for hook in seen.webhooks:
         if hook.namespace in served:
             continue
@@ -154,25 +164,31 @@ def _cpu_limits(seen: Inspection) -> Iterator[Finding]:
 
 def _versions(snapshot: Snapshot) -> Iterator[Finding]:
     """Report mixed versions. The speakers' images are compared too, because builds of one version can differ."""
-    speakers = [each for each in snapshot.speakers if each.status or (each.pod and each.pod.metallb)]
-    images = len({each.pod.image for each in speakers if each.pod}) > 1
+    speakers = [
+        speaker for speaker in snapshot.speakers if speaker.status or (speaker.pod and speaker.pod.metallb)
+    ]
+    images = len({speaker.pod.image for speaker in speakers if speaker.pod}) > 1
     groups = grouped(
         (
-            each.pod.image if each.pod and images else each.status.version if each.status else METALLB,
-            each.node,
+            speaker.pod.image
+            if speaker.pod and images
+            else speaker.status.version
+            if speaker.status
+            else METALLB,
+            speaker.node,
         )
-        for each in speakers
+        for speaker in speakers
     )
     remedy = f"let the update finish; if it has stopped, see `kubectl get pods -n {snapshot.namespace}`"
-    ours = {each.status.version for each in speakers if each.status}
+    ours = {speaker.status.version for speaker in speakers if speaker.status}
     if len(groups) > 1:
         cause = "; ".join(f"{version} on {few(nodes)}" for version, nodes in groups[:3])
         fewer = [node for _, nodes in groups[1:] for node in nodes]
         yield of_nodes("MixedVersions", fewer, f"the speakers' versions differ: {cause}", remedy)
         return
     versions = {
-        "controller": {each.status.version for each in snapshot.controllers if each.status},
-        "reporter": {each.status.version for each in snapshot.reporters if each.status},
+        "controller": {controller.status.version for controller in snapshot.controllers if controller.status},
+        "reporter": {reporter.status.version for reporter in snapshot.reporters if reporter.status},
     }
     for process, theirs in versions.items():
         if ours and (others := theirs - ours):
@@ -182,7 +198,7 @@ def _versions(snapshot: Snapshot) -> Iterator[Finding]:
 
 def _relay_off(snapshot: Snapshot) -> Iterator[Finding]:
     if nodes := sorted(
-        node for node, each in snapshot.heard().items() if each.relay and each.relay.state == "off"
+        node for node, status in snapshot.heard().items() if status.relay and status.relay.state == "off"
     ):
         yield of_nodes(
             "RelayOff",

@@ -33,7 +33,7 @@ def check_handovers(snapshot: Snapshot) -> Iterator[Finding]:
                 continue
             successor = heard.get(claim.holder)
             if claim.holder not in views:
-                views[claim.holder] = {each.address: each for each in (successor.vips if successor else ())}
+                views[claim.holder] = {vip.address: vip for vip in (successor.vips if successor else ())}
             view = views[claim.holder].get(vip.address)
             if seconds_between(claim.since, status.now) >= PENDING_S and not (view and view.announcing):
                 alike = claim.holder, *_why(claim.holder, view, successor)

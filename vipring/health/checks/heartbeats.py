@@ -40,7 +40,10 @@ def check_packet_loss(snapshot: Snapshot) -> Iterator[Finding]:
         )
     if not suspects:
         return
-    cause = f"up to {worst} % of the heartbeats to or from other nodes are lost, so requests on that network are slow or fail"
+    cause = (
+        f"up to {worst} % of the heartbeats to or from other nodes are lost, "
+        "so requests on that network are slow or fail"
+    )
     remedy = "find the interface with errors in `ip -s link`, and replace its cable or switch port"
     if moved := sorted(yielding.intersection(nodes)):
         cause += f"; the addresses of {few(moved)} are left to other nodes"
@@ -54,14 +57,15 @@ def check_packet_loss(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _by_gateway(snapshot: Snapshot, suspects: Sequence[str]) -> tuple[list[str], str]:
-    """Use the pings to the gateway to find the nodes whose links are at fault. If they clear all `suspects`, also say why.
+    """Use the pings to the gateway to find the nodes whose links are at fault.
 
-    A node that loses heartbeats to all others is not always at fault: it may have the only good link.
+    If they clear all `suspects`, also say why. A node that loses heartbeats to all others is not always at fault: it
+    may have the only good link.
     """
     heard = snapshot.heard()
-    clean = {node for node, each in heard.items() if each.ring.gateway == PathQuality.CLEAN}
-    lossy = {node for node, each in heard.items() if each.ring.gateway == PathQuality.LOSSY}
-    pairs = ({node, other} for node, each in heard.items() for other in each.ring.loss_percent)
+    clean = {node for node, status in heard.items() if status.ring.gateway == PathQuality.CLEAN}
+    lossy = {node for node, status in heard.items() if status.ring.gateway == PathQuality.LOSSY}
+    pairs = ({node, other} for node, status in heard.items() for other in status.ring.loss_percent)
     others = {node for pair in pairs if not pair.isdisjoint(suspects) for node in pair}.difference(suspects)
     if clean.issuperset(suspects):
         return sorted(others & lossy), f"the link from {few(suspects)} to the gateway works well"
@@ -78,8 +82,10 @@ def check_round_trips(snapshot: Snapshot) -> Iterator[Finding]:
         yield of_nodes(
             "LongRoundTrip",
             nodes,
-            f"heartbeats to or from other nodes take up to {worst:.0f} ms, so requests may be slow, and a failover takes longer",
-            "Limit the rate of the traffic that fills a queue in `tc -s qdisc`, such as a backup, or reduce the node's CPU load.",
+            f"heartbeats to or from other nodes take up to {worst:.0f} ms, "
+            "so requests may be slow, and a failover takes longer",
+            "Limit the rate of the traffic that fills a queue in `tc -s qdisc`, "
+            "such as a backup, or reduce the node's CPU load.",
         )
 
 
@@ -87,13 +93,17 @@ def check_echoes(snapshot: Snapshot) -> Iterator[Finding]:
     """Report nodes between which ICMP echo fails. Their heartbeats then use signed UDP pings, which cost more CPU."""
     heard = snapshot.heard()
     pairs = (
-        (node, other) for node, each in heard.items() for other in each.ring.without_echoes if other in heard
+        (node, other)
+        for node, status in heard.items()
+        for other in status.ring.without_echoes
+        if other in heard
     )
     if nodes := _in_most_pairs(pairs):
         yield of_nodes(
             "PingBlocked",
             nodes,
-            "pings to or from other nodes fail, so heartbeats take more CPU time, and a short stall may count as a death",
+            "pings to or from other nodes fail, so heartbeats take more CPU time, "
+            "and a short stall may count as a death",
             "allow ICMP echo between the nodes without a rate limit, and keep the speakers' capability NET_RAW",
         )
 
@@ -104,8 +114,8 @@ def _at_fault(
     """Return the likely culprits among the nodes between which a measurement reaches `least`, and their worst value."""
     reports = [
         (frozenset((node, other)), value)
-        for node, each in snapshot.heard().items()
-        for other, value in measured(each.ring).items()
+        for node, status in snapshot.heard().items()
+        for other, value in measured(status.ring).items()
         if value >= least
     ]
     nodes = _in_most_pairs({pair for pair, _ in reports})

@@ -33,12 +33,15 @@ _CORRECT: Final = (
 def check_access(snapshot: Snapshot) -> Iterator[Finding]:
     """Report why no check can run: the cluster is unreachable, vipring is missing, or no speaker responds."""
     known = conditions(snapshot)
-    states = {each.state for each in known.values()}
+    states = {condition.state for condition in known.values()}
     if snapshot.failure:
         remedy = (
             "Give --url a node's address and the speaker's port, as in http://NODE-IP:7472."
             if snapshot.by_url
-            else f"Choose the cluster with --kubeconfig or --context, as a user with the roles of manifests/viewer.yaml. If its API server is down, {_BY_URL}."
+            else (
+                "Choose the cluster with --kubeconfig or --context, "
+                f"as a user with the roles of manifests/viewer.yaml. If its API server is down, {_BY_URL}."
+            )
         )
         yield finding("ClusterUnreachable", snapshot.source or "the cluster", snapshot.failure, remedy)
     elif not snapshot.speakers and not snapshot.daemon_sets:
@@ -48,8 +51,8 @@ def check_access(snapshot: Snapshot) -> Iterator[Finding]:
         remedy = f"replace it with `vipring migrate -n {snapshot.namespace}`"
         yield finding("NotInstalled", f"namespace {snapshot.namespace}", "its speakers are MetalLB's", remedy)
     elif states & {"silent", "down"} and not snapshot.heard():
-        why = next(each.reason for each in known.values() if each.state in {"silent", "down"})
-        refused = any(each.refused for each in snapshot.speakers)
+        why = next(condition.reason for condition in known.values() if condition.state in {"silent", "down"})
+        refused = any(speaker.refused for speaker in snapshot.speakers)
         remedy = (
             "use an account that may get `pods/proxy`, and include the API servers in any --status-from"
             if refused
@@ -74,17 +77,19 @@ def check_gaps(snapshot: Snapshot) -> Iterator[Finding]:
     if snapshot.by_url and heard:
         cause = "only this speaker was asked: not the other speakers, nor the controller"
         yield finding("NotChecked", named("node", [*heard]), cause, "leave --url out")
-    if old := [node for node, each in heard.items() if not each.view]:
+    if old := [node for node, status in heard.items() if not status.view]:
         cause = "the speaker is of an earlier version, so a Service that nobody announces may be missed"
         yield finding(
             "NotChecked", named("node", old), cause, "upgrade vipring, or ask `vipring explain SERVICE`"
         )
-    if foreign := [each.node for each in snapshot.speakers if each.pod is not None and each.pod.metallb]:
+    if foreign := [
+        speaker.node for speaker in snapshot.speakers if speaker.pod is not None and speaker.pod.metallb
+    ]:
         yield finding(
             "NotChecked", named("node", foreign), "MetalLB's speaker cannot be asked", "finish the migration"
         )
-    if refusing := [each for each in snapshot.speakers if each.refused]:
-        what = named("node", [each.node for each in refusing])
+    if refusing := [speaker for speaker in snapshot.speakers if speaker.refused]:
+        what = named("node", [speaker.node for speaker in refusing])
         remedy = "add the API servers to --status-from"
         yield finding("StatusUnavailable", what, refusing[0].silence, remedy, severity="warning")
     if heard and lacks_table(snapshot):
@@ -106,19 +111,21 @@ def check_gaps(snapshot: Snapshot) -> Iterator[Finding]:
 
 def check_api(snapshot: Snapshot) -> Iterator[Finding]:
     """Speakers and controllers whose watches fail."""
-    errors = {node: each.api.error for node, each in snapshot.heard().items() if each.api.error}
+    errors = {node: status.api.error for node, status in snapshot.heard().items() if status.api.error}
     who = [f"the speaker on {few(errors)}"] if errors else []
-    for each in snapshot.controllers:
-        if each.status is not None and each.status.api_errors:
-            kind, error = min(each.status.api_errors.items())
-            errors.setdefault(each.pod.node, f"{kind}: {error}")
-            who.append(f"the controller {each.pod.name}")
+    for controller in snapshot.controllers:
+        if controller.status is not None and controller.status.api_errors:
+            kind, error = min(controller.status.api_errors.items())
+            errors.setdefault(controller.pod.node, f"{kind}: {error}")
+            who.append(f"the controller {controller.pod.name}")
     if errors:
         found = of_nodes(
             "ApiServerUnreachable",
             sorted(errors),
-            f"{' and '.join(who)} cannot read from the API server, so changes in the cluster do not take effect: {next(iter(errors.values()))}",
-            "start the API server, repair the network path to it, or restore vipring's roles if the error is a 403; do not restart speakers meanwhile",
+            f"{' and '.join(who)} cannot read from the API server, "
+            f"so changes in the cluster do not take effect: {next(iter(errors.values()))}",
+            "start the API server, repair the network path to it, or restore vipring's roles if the error is a 403; "
+            "do not restart speakers meanwhile",
         )
         yield _with_wrong_clock(snapshot, found)
 
@@ -126,18 +133,19 @@ def check_api(snapshot: Snapshot) -> Iterator[Finding]:
 def check_starts(snapshot: Snapshot) -> Iterator[Finding]:
     """Report speakers that have not reached the API server since they started, and so have no cached state."""
     heard = snapshot.heard()
-    blind = {node: each for node, each in heard.items() if codes.unready(each) == Unready.FIRST_LIST}
-    if errors := {node: each.api.error for node, each in blind.items() if each.api.error}:
+    blind = {node: status for node, status in heard.items() if codes.unready(status) == Unready.FIRST_LIST}
+    if errors := {node: status.api.error for node, status in blind.items() if status.api.error}:
         # Decide whether all speakers lack API access. With --url, only one speaker is queried. If it has live ring
         # peers, they may well have access and be announcing, so the answer is no.
         all_blind = len(blind) == len(heard) and not (
-            snapshot.by_url and any(each.ring.alive > 1 for each in heard.values())
+            snapshot.by_url and any(status.ring.alive > 1 for status in heard.values())
         )
         found = of_nodes(
             "StartedWithoutApi",
             [*errors],
             f"the speaker has started without the API server, so it announces nothing: {next(iter(errors.values()))}",
-            "start the node's kube-proxy or its replacement, which serves the API server's ClusterIP, or else start the API server or restore the roles; "
+            "start the node's kube-proxy or its replacement, which serves the API server's ClusterIP, "
+            "or else start the API server or restore the roles; "
             "do not restart other speakers meanwhile",
             severity="error" if all_blind else None,
         )
@@ -147,18 +155,21 @@ def check_starts(snapshot: Snapshot) -> Iterator[Finding]:
 def _with_wrong_clock(snapshot: Snapshot, found: Finding) -> Finding:
     """Return the finding, extended by a hint on clock skew if one of its nodes has a wrong clock."""
     wrong = {
-        each.node: f"{_minute(each.status.now)} on {each.node}, but {_minute(each.answered)} here"
-        for each in snapshot.speakers
-        if each.node in found.nodes
-        and each.status is not None
-        and WRONG_CLOCK_S < abs(seconds_between(each.status.now, each.answered)) < math.inf
+        speaker.node: f"{_minute(speaker.status.now)} on {speaker.node}, but {_minute(speaker.answered)} here"
+        for speaker in snapshot.speakers
+        if speaker.node in found.nodes
+        and speaker.status is not None
+        and WRONG_CLOCK_S < abs(seconds_between(speaker.status.now, speaker.answered)) < math.inf
     }
     if not wrong:
         return found
     return replace(
         found,
         cause=f"{found.cause}; the time is {next(iter(wrong.values()))}",
-        remedy=f"correct the clock of {few(wrong)}, because certificates depend on it; if the error stays, {found.remedy}",
+        remedy=(
+            f"correct the clock of {few(wrong)}, because certificates depend on it; "
+            f"if the error stays, {found.remedy}"
+        ),
     )
 
 
@@ -180,10 +191,10 @@ def check_config(snapshot: Snapshot) -> Iterator[Finding]:
     leader = snapshot.leader()
     home = snapshot.config_namespace or snapshot.namespace
     unserved = snapshot.table.unserved if snapshot.table is not None else ()
-    waiting = [each.service for each in unserved if each.problem in {"noConfig", "noPools"}]
+    waiting = [diagnosis.service for diagnosis in unserved if diagnosis.problem in {"noConfig", "noPools"}]
     waiting += waiting_for_refused_pools(snapshot)
-    errors = {node: each.config.error for node, each in heard.items() if each.config.error}
-    without = [node for node, each in heard.items() if codes.unready(each) in NO_CONFIG]
+    errors = {node: status.config.error for node, status in heard.items() if status.config.error}
+    without = [node for node, status in heard.items() if codes.unready(status) in NO_CONFIG]
     refused = grouped((error, node) for node, error in errors.items() if codes.is_refused(heard[node].config))
     for _, nodes in refused:
         worst = heard[min(nodes, key=lambda node: (heard[node].config.loaded, node not in without))].config
@@ -240,5 +251,7 @@ def check_annotations(snapshot: Snapshot) -> Iterator[Finding]:
     if (leader := snapshot.leader()) is not None:
         for line in leader.config.ignored:
             yield finding("AnnotationIgnored", "the configuration", line, remedy)
-    for line, keys in grouped((line, each.key) for each in snapshot.services for line in each.ignored):
+    for line, keys in grouped(
+        (line, service.key) for service in snapshot.services for line in service.ignored
+    ):
         yield of_services("AnnotationIgnored", keys, line, remedy)

@@ -42,7 +42,9 @@ def check_interfaces(snapshot: Snapshot) -> Iterator[Finding]:
     heard = snapshot.heard()
     announced = {vip.address for status in heard.values() for vip in status.vips if vip.announcing}
     for node, status in sorted(heard.items()):
-        if not any(each and each.missing_interfaces for each in (status.responder, status.ndp)):
+        if not any(
+            responder and responder.missing_interfaces for responder in (status.responder, status.ndp)
+        ):
             continue
         for vip in status.vips:
             known = by_owner(node, vip, status)
@@ -67,7 +69,12 @@ def check_interfaces(snapshot: Snapshot) -> Iterator[Finding]:
 
 def blocked(status: SpeakerStatus) -> list[BlockedStatus]:
     """Return the node's interfaces on which it cannot serve clients, for both IP versions."""
-    return [each for responder in (status.responder, status.ndp) if responder for each in responder.blocked]
+    return [
+        interface
+        for responder in (status.responder, status.ndp)
+        if responder
+        for interface in responder.blocked
+    ]
 
 
 def unexplained(lost: Iterable[str], status: SpeakerStatus) -> list[str]:
@@ -75,8 +82,10 @@ def unexplained(lost: Iterable[str], status: SpeakerStatus) -> list[str]:
 
     `lost` lists the network prefixes to which the node has no working link.
     """
-    addresses = [ip_address(one) for each in blocked(status) for one in each.addresses]
-    return [each for each in lost if not (addresses and any(map(ip_network(each).__contains__, addresses)))]
+    addresses = [ip_address(address) for interface in blocked(status) for address in interface.addresses]
+    return [
+        prefix for prefix in lost if not (addresses and any(map(ip_network(prefix).__contains__, addresses)))
+    ]
 
 
 def check_unusable(snapshot: Snapshot) -> Iterator[Finding]:
@@ -87,9 +96,9 @@ def check_unusable(snapshot: Snapshot) -> Iterator[Finding]:
     heard = snapshot.heard()
     alike: dict[tuple[str, str, bool], dict[str, set[str]]] = {}
     for node, status in sorted(heard.items()):
-        for each in blocked(status):
-            by_node = alike.setdefault((each.interface, each.reason, each.certain), {})
-            by_node.setdefault(node, set()).update(each.addresses)
+        for interface in blocked(status):
+            by_node = alike.setdefault((interface.interface, interface.reason, interface.certain), {})
+            by_node.setdefault(node, set()).update(interface.addresses)
     rows = snapshot.table.addresses if snapshot.table else ()
     for (name, reason, certain), by_node in alike.items():
         addresses = set[str]().union(*by_node.values())
@@ -103,7 +112,10 @@ def check_unusable(snapshot: Snapshot) -> Iterator[Finding]:
         severity: Severity = "error" if stuck and certain else "warning"
         if not certain and reason != "lost":
             severity = "note"
-            effect = f"if there are clients on that interface, they cannot reach {few(sorted(addresses))} through this node"
+            effect = (
+                "if there are clients on that interface, "
+                f"they cannot reach {few(sorted(addresses))} through this node"
+            )
         elif stuck:
             effect = f"clients there cannot reach {few(stuck)}"
         else:

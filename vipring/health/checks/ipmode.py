@@ -12,7 +12,7 @@ from vipring.health.wording.words import of_services
 
 def proxied_addresses(snapshot: Snapshot) -> set[tuple[str, str]]:
     """Return (Service, address) for each of vipring's addresses that has `ipMode: Proxy`."""
-    proxied = {each.key: each.proxied for each in snapshot.services if each.proxied}
+    proxied = {service.key: service.proxied for service in snapshot.services if service.proxied}
     rows = snapshot.table.addresses if snapshot.table and proxied else ()
     return {(key, row.address) for row in rows for key in row.services if row.address in proxied.get(key, ())}
 
@@ -22,10 +22,12 @@ def check_ip_modes(snapshot: Snapshot) -> Iterator[Finding]:
     if not (pairs := proxied_addresses(snapshot)):
         return
     connections = (snapshot.inspection.connections if snapshot.inspection else None) or ()
-    working = pairs <= {(each.service, each.address) for each in connections if each.opened}
+    working = pairs <= {
+        (connection.service, connection.address) for connection in connections if connection.opened
+    }
     key, address = min(pairs)
     namespace, _, name = key.partition("/")
-    listed = next((each.addresses for each in snapshot.services if each.key == key), ())
+    listed = next((service.addresses for service in snapshot.services if service.key == key), ())
     path = f"/status/loadBalancer/ingress/{listed.index(address) if address in listed else 0}/ipMode"
     patch = f'[{{"op": "replace", "path": "{path}", "value": "VIP"}}]'
     effect = (

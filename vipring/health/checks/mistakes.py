@@ -34,7 +34,10 @@ _WATCHED: Final = "if it dies, new connections avoid its Pods, but open ones han
 _UNPROBED: Final = (
     "no speaker pings it yet; after its death, its Pods are avoided only if it has answered their pings"
 )
-_UNWATCHED: Final = "not every speaker can watch it by ping, so its Pods get connections after its death until Kubernetes notices"
+_UNWATCHED: Final = (
+    "not every speaker can watch it by ping, "
+    "so its Pods get connections after its death until Kubernetes notices"
+)
 
 
 def check_subnets(snapshot: Snapshot) -> Iterator[Finding]:
@@ -44,16 +47,21 @@ def check_subnets(snapshot: Snapshot) -> Iterator[Finding]:
     if table is None or snapshot.by_url:
         return
     subnets = subnets_of(snapshot.heard().values())
-    by_version = {version: [each for each in subnets if each.version == version] for version in (4, 6)}
+    by_version = {
+        version: [network for network in subnets if network.version == version] for version in (4, 6)
+    }
     explained = {
-        one for status in snapshot.heard().values() for each in blocked(status) for one in each.addresses
+        address
+        for status in snapshot.heard().values()
+        for interface in blocked(status)
+        for address in interface.addresses
     }
     outside: dict[tuple[str, int], list[tuple[str, tuple[str, ...]]]] = {}
     inside: dict[tuple[str, Network], list[str]] = {}
     for row in table.addresses:
         if row.elected == row.routed or not row.services or (address := parse(row.address)) is None:
             continue
-        subnet = next((each for each in by_version[address.version] if address in each), None)
+        subnet = next((network for network in by_version[address.version] if address in network), None)
         if row.routed and subnet is not None:
             inside.setdefault((row.pool, subnet), []).extend(row.services)
         elif row.elected and subnet is None and by_version[address.version] and row.address not in explained:
@@ -83,7 +91,7 @@ def check_host_bits(snapshot: Snapshot) -> Iterator[Finding]:
 
 def check_subnet_ends(snapshot: Snapshot) -> Iterator[Finding]:
     """Layer 2 addresses that are the network or broadcast address of the nodes' IPv4 subnet."""
-    subnets = [each for each in subnets_of(snapshot.heard().values()) if each.version == 4]
+    subnets = [subnet for subnet in subnets_of(snapshot.heard().values()) if subnet.version == 4]
     ends = {
         str(address): f"the {name} address of the nodes' subnet {subnet}"
         for subnet in subnets
@@ -103,7 +111,7 @@ def check_subnet_ends(snapshot: Snapshot) -> Iterator[Finding]:
 
 def check_node_addresses(snapshot: Snapshot) -> Iterator[Finding]:
     """Services that got a Node's own address. With a single node, that is a common choice."""
-    nodes = {each.address: each.name for each in snapshot.nodes}
+    nodes = {node.address: node.name for node in snapshot.nodes}
     for row in snapshot.table.addresses if snapshot.table and len(nodes) > 1 else ():
         if row.services and row.address in nodes:
             yield finding(
@@ -117,20 +125,27 @@ def check_node_addresses(snapshot: Snapshot) -> Iterator[Finding]:
 
 def check_classes(snapshot: Snapshot) -> Iterator[Finding]:
     """Report pending Services whose loadBalancerClass vipring does not serve."""
-    classes = {each.pod.lb_class for each in snapshot.controllers}
+    classes = {controller.pod.lb_class for controller in snapshot.controllers}
     if not classes or None in classes:
         return
-    waiting = (each for each in snapshot.services if not (each.addresses or each.has_hostname))
-    others = (each for each in waiting if not any(is_served(each.lb_class, one or "") for one in classes))
+    waiting = (service for service in snapshot.services if not (service.addresses or service.has_hostname))
+    others = (
+        service
+        for service in waiting
+        if not any(is_served(service.lb_class, lb_class or "") for lb_class in classes)
+    )
     ours = few(sorted(filter(None, classes)))
     for name, keys in grouped(
-        (each.lb_class or "", each.key) for each in others if snapshot.age_s(each.created) >= FIRST_S
+        (service.lb_class or "", service.key)
+        for service in others
+        if snapshot.age_s(service.created) >= FIRST_S
     ):
         has = f'its loadBalancerClass "{shown(name)}"' if name else "Services without a loadBalancerClass"
         yield of_services(
             "ClassNotServed",
             keys,
-            f"no address: nothing seems to serve {has}; vipring serves {f'the class {ours}' if ours else 'Services without a class'}",
+            f"no address: nothing seems to serve {has}; "
+            f"vipring serves {f'the class {ours}' if ours else 'Services without a class'}",
             advice_in(snapshot, Allocation.OTHER_CLASS, service=keys[0]).text,
         )
 
@@ -138,15 +153,15 @@ def check_classes(snapshot: Snapshot) -> Iterator[Finding]:
 def check_namespaces(snapshot: Snapshot) -> Iterator[Finding]:
     """Report configuration resources in a namespace that vipring does not read; as an error if a Service needs one."""
     stray: dict[str, list[ResourceFacts]] = {}
-    for each in snapshot.resources:
-        if not each.is_read:
-            stray.setdefault(each.namespace, []).append(each)
+    for resource in snapshot.resources:
+        if not resource.is_read:
+            stray.setdefault(resource.namespace, []).append(resource)
     home = snapshot.config_namespace or snapshot.namespace
     for namespace, resources in stray.items():
         waiting = _waiting_for(snapshot, resources)
         yield finding(
             "WrongNamespace",
-            few(f"{each.kind} {namespace}/{each.name}" for each in resources),
+            few(f"{resource.kind} {namespace}/{resource.name}" for resource in resources),
             f"vipring ignores resources in namespace {namespace}, because it reads its configuration only from {home}",
             f"Apply each of them again with metadata.namespace set to {home}, and delete the copy in {namespace}.",
             services=waiting,
@@ -155,27 +170,31 @@ def check_namespaces(snapshot: Snapshot) -> Iterator[Finding]:
 
 
 def _waiting_for(snapshot: Snapshot, resources: list[ResourceFacts]) -> list[str]:
-    problems = {problem for each in resources for problem in _LACKING.get(each.kind, ())}
+    problems = {problem for resource in resources for problem in _LACKING.get(resource.kind, ())}
     unserved = snapshot.table.unserved if snapshot.table else ()
-    keys = [each.service for each in unserved if each.problem in problems]
-    pools = {each.name for each in resources if each.kind == "IPAddressPool"}
+    keys = [diagnosis.service for diagnosis in unserved if diagnosis.problem in problems]
+    pools = {resource.name for resource in resources if resource.kind == "IPAddressPool"}
     leader = snapshot.leader()
     if leader is not None:
         unknown = {key for key in leader.pending if codes.pending(leader, key) == "unknownPool"}
-        keys += (each.key for each in snapshot.services if each.key in unknown and each.pool in pools)
+        keys += (
+            service.key for service in snapshot.services if service.key in unknown and service.pool in pools
+        )
     return keys
 
 
 def check_near_misses(snapshot: Snapshot) -> Iterator[Finding]:
     """Report annotation and label keys that resemble known ones, but have no effect."""
     remedy = "correct it, or remove it"
-    for line, keys in grouped((line, each.key) for each in snapshot.services for line in each.near_misses):
+    for line, keys in grouped(
+        (line, service.key) for service in snapshot.services for line in service.near_misses
+    ):
         yield of_services("MisspeltKey", keys, line, remedy)
-    for line, nodes in grouped((line, each.name) for each in snapshot.nodes for line in each.near_misses):
+    for line, nodes in grouped((line, node.name) for node in snapshot.nodes for line in node.near_misses):
         yield of_nodes("MisspeltKey", nodes, line, remedy)
-    for each in snapshot.resources:
-        for line in each.near_misses:
-            yield finding("MisspeltKey", f"{each.kind} {each.name}", line, remedy)
+    for resource in snapshot.resources:
+        for line in resource.near_misses:
+            yield finding("MisspeltKey", f"{resource.kind} {resource.name}", line, remedy)
 
 
 def check_unused(snapshot: Snapshot) -> Iterator[Finding]:
@@ -193,17 +212,20 @@ def _watched_nodes(snapshot: Snapshot) -> dict[str, bool | None]:
     """
     relays = [status.relay if status.ring.enabled else None for status in snapshot.heard().values()]
     avoiding = [
-        each for each in relays if each and (part := each.parts.get(RelayPart.SECOND_CHOICE)) and part.on
+        relay for relay in relays if relay and (part := relay.parts.get(RelayPart.SECOND_CHOICE)) and part.on
     ]
     watched: dict[str, bool | None] = {}
-    for each in (each for relay in avoiding for each in relay.neighbours if each.state != "probing"):
-        if each.watched is not None:
-            watched[each.node] = watched.get(each.node, len(avoiding) == len(relays)) and each.watched
+    neighbours = [neighbour for relay in avoiding for neighbour in relay.neighbours]
+    for neighbour in neighbours:
+        if neighbour.state != "probing" and neighbour.watched is not None:
+            watched[neighbour.node] = (
+                watched.get(neighbour.node, len(avoiding) == len(relays)) and neighbour.watched
+            )
     if is_large(len(snapshot.nodes)) and avoiding and len(avoiding) == len(relays):
         # Map unprobed nodes to None (no fault): a large cluster probes a node without a speaker only once it has an
         # endpoint.
-        probed = {each.node for relay in avoiding for each in relay.neighbours}
-        watched |= {each.name: None for each in snapshot.nodes if each.name not in probed}
+        probed = {neighbour.node for neighbour in neighbours}
+        watched |= {node.name: None for node in snapshot.nodes if node.name not in probed}
     return watched
 
 
@@ -212,12 +234,12 @@ def check_taints(snapshot: Snapshot) -> Iterator[Finding]:
 
     A node that the DaemonSet does not select is reported too, if the speakers cannot ping it to detect its death.
     """
-    having = {each.node for each in snapshot.speakers if each.pod and not each.pod.terminating}
+    having = {speaker.node for speaker in snapshot.speakers if speaker.pod and not speaker.pod.terminating}
     remedy = "unless that is meant, add a toleration to the speakers (Helm: speaker.tolerations)"
-    tainted = [each for each in snapshot.nodes if each.taint]
+    tainted = [node for node in snapshot.nodes if node.taint]
     watched = _watched_nodes(snapshot)
     outlooks = {True: _WATCHED, False: _UNWATCHED, None: _UNPROBED}
-    for taint, nodes in grouped((each.taint, each.name) for each in tainted if each.name not in having):
+    for taint, nodes in grouped((node.taint, node.name) for node in tainted if node.name not in having):
         for outlook, alike in grouped((outlooks[watched.get(name, False)], name) for name in nodes):
             yield of_nodes(
                 "NodeWithoutSpeaker",
@@ -225,7 +247,7 @@ def check_taints(snapshot: Snapshot) -> Iterator[Finding]:
                 f"it has no speaker because of its taint {taint}, so it neither announces nor relays; {outlook}",
                 "start the node, or delete it" if taint.startswith(OF_KUBERNETES) else remedy,
             )
-    unselected = (each.name for each in snapshot.nodes if each.unselected and each.name not in having)
+    unselected = (node.name for node in snapshot.nodes if node.unselected and node.name not in having)
     if unwatched := [name for name in unselected if watched.get(name) is False]:
         yield of_nodes(
             "NodeWithoutSpeaker",
@@ -233,8 +255,8 @@ def check_taints(snapshot: Snapshot) -> Iterator[Finding]:
             f"the speakers' DaemonSet does not select it; {_UNWATCHED}",
             "allow ping from the speakers' nodes, or run a speaker there",
         )
-    lasting = (each for each in tainted if each.name in having and not each.taint.startswith(OF_KUBERNETES))
-    for taint, nodes in grouped((each.taint, each.name) for each in lasting):
+    lasting = (node for node in tainted if node.name in having and not node.taint.startswith(OF_KUBERNETES))
+    for taint, nodes in grouped((node.taint, node.name) for node in lasting):
         yield of_nodes(
             "SpeakerNotTolerated",
             nodes,

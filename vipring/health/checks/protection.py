@@ -23,7 +23,8 @@ _TEXTS: Final[dict[str, tuple[str, str]]] = {
     Gap.NO_NEIGHBOUR: ("no other Node lists an address on the same segment as {nodes}", _LIST_IT),
     Gap.PROOFS_FAIL: (
         "relayed probes from {nodes} get no answer from {others}",
-        "let the nodes send packets with a client's source address: check the switch's source filter and their firewalls",
+        "let the nodes send packets with a client's source address: "
+        "check the switch's source filter and their firewalls",
     ),
     Gap.PATH_FILTERED: (
         "packets of clients on {interfaces} are dropped when they reach {others} by way of {transit_links}",
@@ -108,7 +109,9 @@ def check_segments(snapshot: Snapshot) -> Iterator[Finding]:
     table = snapshot.table
     if table is None:
         return
-    relays = {node: each.relay for node, each in snapshot.heard().items() if each.relay and _relays(each)}
+    relays = {
+        node: status.relay for node, status in snapshot.heard().items() if status.relay and _relays(status)
+    }
     remote = {version: _remote_nodes(relays, version) for version in (4, 6)}
     pairs: dict[tuple[int | tuple[str, ...], int], tuple[str, str] | None] = {}
     addresses = {}
@@ -147,13 +150,17 @@ def _remote_nodes(relays: Mapping[str, RelayStatus], version: int) -> dict[str, 
     found = {}
     for node, relay in relays.items():
         near = {
-            each.node for each in relay.neighbours if each.interface and _version(each.address) == version
+            neighbour.node
+            for neighbour in relay.neighbours
+            if neighbour.interface and _version(neighbour.address) == version
         }
         if near:
             # Do not count a node as remote if it is on the segment, but lists only an address of the other IP version.
-            probed = {each.node for each in relay.neighbours if _version(each.address) == version}
-            unknown = {each.node for each in relay.neighbours if each.interface} - probed
-            found[node] = {each.node for each in relay.neighbours} - near - unknown
+            probed = {
+                neighbour.node for neighbour in relay.neighbours if _version(neighbour.address) == version
+            }
+            unknown = {neighbour.node for neighbour in relay.neighbours if neighbour.interface} - probed
+            found[node] = {neighbour.node for neighbour in relay.neighbours} - near - unknown
     return found
 
 
@@ -167,11 +174,11 @@ def check_other_proxies(snapshot: Snapshot) -> Iterator[Finding]:
     That is a warning only where --relay=on asks for the relay.
     """
     relays = {
-        node: each.relay
-        for node, each in snapshot.heard().items()
-        if each.relay is not None and each.relay.reason_code in OTHER_PROXIES
+        node: status.relay
+        for node, status in snapshot.heard().items()
+        if status.relay is not None and status.relay.reason_code in OTHER_PROXIES
     }
-    for why, nodes in grouped((each.reason, node) for node, each in relays.items()):
+    for why, nodes in grouped((relay.reason, node) for node, relay in relays.items()):
         yield finding(
             "OtherProxy",
             named("node", nodes),

@@ -42,14 +42,16 @@ def check_reachability(snapshot: Snapshot) -> Iterator[Finding]:
     # Ignore failures to reach speakers that have no ring or do not respond. Other findings cover them.
     excused = {
         *(node for node, status in heard.items() if not status.ring.enabled),
-        *(each.node for each in snapshot.speakers if each.silence and not each.refused),
+        *(speaker.node for speaker in snapshot.speakers if speaker.silence and not speaker.refused),
     }
-    failures = [each for each in _failures(snapshot, heard) if each.target not in excused]
-    if secrets := [each for each in failures if each.what == ANOTHER_SECRET]:
+    failures = [failure for failure in _failures(snapshot, heard) if failure.target not in excused]
+    if secrets := [failure for failure in failures if failure.what == ANOTHER_SECRET]:
         yield _of_secret(secrets, snapshot.namespace)
-        pairs = {each.pair for each in secrets}
+        pairs = {failure.pair for failure in secrets}
         odd = _at_fault(secrets)
-        failures = [each for each in failures if each.pair not in pairs and each.pair.isdisjoint(odd)]
+        failures = [
+            failure for failure in failures if failure.pair not in pairs and failure.pair.isdisjoint(odd)
+        ]
     if failures:
         ports = (member.port for status in heard.values() for member in status.ring.members)
         yield _of_network(failures, next(ports, _USUAL_PORT))
@@ -62,8 +64,8 @@ def check_isolation(snapshot: Snapshot) -> Iterator[Finding]:
     answer the speaker's ARP probes, and it would not announce those addresses.
     """
     heard = snapshot.heard()
-    alone = [node for node, each in heard.items() if each.ring.enabled and each.ring.alive == 1]
-    rest = [node for node, each in heard.items() if each.ring.alive > 1]
+    alone = [node for node, status in heard.items() if status.ring.enabled and status.ring.alive == 1]
+    rest = [node for node, status in heard.items() if status.ring.alive > 1]
     if not (alone and rest):
         return
     contested = {row.address for row in address_rows(snapshot) if row.state == "conflict"}
@@ -87,7 +89,7 @@ def _failures(snapshot: Snapshot, heard: dict[str, SpeakerStatus]) -> Iterator[_
         return seconds_between(since, by.now or snapshot.taken) >= SURE_S
 
     for node, status in heard.items():
-        problems = {each.node or each.address: each.problem for each in status.ring.outsiders}
+        problems = {outsider.node or outsider.address: outsider.problem for outsider in status.ring.outsiders}
         for target, problem in problems.items():
             what = problem if problem == ANOTHER_SECRET else problem[:3]
             yield _Failure(node, target, what if what in {"TCP", "UDP", ANOTHER_SECRET} else _BOTH)
@@ -107,7 +109,7 @@ def _failures(snapshot: Snapshot, heard: dict[str, SpeakerStatus]) -> Iterator[_
 
 def _at_fault(failures: Collection[_Failure]) -> list[str]:
     """Return a small set of nodes such that every failure involves one of them, or [] if the blame is ambiguous."""
-    pairs = {each.pair for each in failures}
+    pairs = {failure.pair for failure in failures}
     involved = len(frozenset().union(*pairs))
     found: list[str] = []
     while pairs:
@@ -121,11 +123,11 @@ def _at_fault(failures: Collection[_Failure]) -> list[str]:
 
 
 def _involved(failures: Collection[_Failure]) -> list[str]:
-    return sorted({node for each in failures for node in each.pair})
+    return sorted({node for failure in failures for node in failure.pair})
 
 
 def _pairs(failures: Collection[_Failure]) -> str:
-    return few(sorted({" and ".join(sorted(each.pair)) for each in failures}))
+    return few(sorted({" and ".join(sorted(failure.pair)) for failure in failures}))
 
 
 def _of_secret(failures: Collection[_Failure], namespace: str) -> Finding:
@@ -143,7 +145,7 @@ def _of_secret(failures: Collection[_Failure], namespace: str) -> Finding:
 def _of_network(failures: Collection[_Failure], port: int) -> Finding:
     culprits = _at_fault(failures)
     involved = _involved(failures)
-    kinds = {each.what for each in failures}
+    kinds = {failure.what for failure in failures}
     closed = f"{next(iter(kinds)) if len(kinds) == 1 else _BOTH} port {port}"
     others = few(node for node in involved if node not in culprits)
     nodes = culprits or involved
@@ -162,9 +164,9 @@ def _of_network(failures: Collection[_Failure], port: int) -> Finding:
         cause = (
             f"{closed} is closed between {_pairs(failures)}; the speakers' reports do not show on which side"
         )
-    elif kinds == {"TCP"} and all(each.target in culprits for each in failures):
+    elif kinds == {"TCP"} and all(failure.target in culprits for failure in failures):
         cause = f"{closed} is closed into {few(culprits)}: {others} cannot connect to it"
-    elif kinds == {"TCP"} and all(each.source in culprits for each in failures):
+    elif kinds == {"TCP"} and all(failure.source in culprits for failure in failures):
         cause = f"{closed} is closed out of {few(culprits)}: it cannot connect to {others}"
     else:
         # A UDP ping needs both directions, so its failure does not show which direction is blocked.

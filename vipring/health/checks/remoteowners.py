@@ -48,10 +48,10 @@ class _Segment:
 
     def add(self, node: str, status: SpeakerStatus) -> None:
         self.nodes.add(node)
-        for each in self._interfaces(status):
-            if any(own.network == self.subnet for own in _own(each)):
-                self._senders |= _senders(each)
-                self._hears |= bool(each.heard)
+        for interface in self._interfaces(status):
+            if any(own.network == self.subnet for own in _own(interface)):
+                self._senders |= _senders(interface)
+                self._hears |= bool(interface.heard)
 
     def is_heard(self, status: SpeakerStatus, on: Collection[str] = ()) -> bool | None:
         """Return whether a speaker receives frames from this segment, or None if that cannot be determined.
@@ -64,8 +64,10 @@ class _Segment:
         audible = self._hears or len(self.nodes) == 1
         if not (interfaces and self._senders and audible and status.ring.enabled):
             return None
-        hearing = (each for each in interfaces if each.heard and (not on or each.interface in on))
-        return any(self._senders & _senders(each) for each in hearing)
+        hearing = (
+            interface for interface in interfaces if interface.heard and (not on or interface.interface in on)
+        )
+        return any(self._senders & _senders(interface) for interface in hearing)
 
     def _interfaces(self, status: SpeakerStatus) -> tuple[SegmentStatus, ...]:
         return ((status.responder if self.subnet.version == 4 else status.ndp) or ResponderStatus()).segments
@@ -94,25 +96,25 @@ def remote_addresses(snapshot: Snapshot) -> list[RemoteAddress]:
     heard = snapshot.heard()
     segments = _segments(heard).values()
     # Keep the subnets that some node lacks, since an address's owner cannot be outside a subnet that all nodes have.
-    partial = [each for each in segments if len(each.nodes) < len(heard)]
+    partial = [segment for segment in segments if len(segment.nodes) < len(heard)]
     connections = (snapshot.inspection.connections if snapshot.inspection else None) or ()
-    unresolved = {each.address for each in connections if each.unresolved}
+    unresolved = {connection.address for connection in connections if connection.unresolved}
     silent = {
-        each.address
-        for each in connections
-        if each.outcome == "timeout" and not (each.opened or each.restricted)
+        connection.address
+        for connection in connections
+        if connection.outcome == "timeout" and not (connection.opened or connection.restricted)
     }
     pools = {row.address: row.pool for row in (snapshot.table.addresses if snapshot.table else ())}
     found = []
     for node, status in heard.items() if partial else ():
-        own = [each.subnet for each in segments if node in each.nodes]
+        own = [segment.subnet for segment in segments if node in segment.nodes]
         for vip in status.vips:
             address = parse(vip.address)
             if address is None or not (vip.owner == node and vip.announcing and vip.services):
                 continue
             if any(address in subnet for subnet in own) or not (around := _around(address, vip, partial)):
                 continue
-            hears = {each.is_heard(status, vip.interfaces) for each in around}
+            hears = {segment.is_heard(status, vip.interfaces) for segment in around}
             # Give a new owner MOVE_S to receive ARP/NDP frames from other speakers. Just after its start or link-up it
             # has none, and would seem to be on another segment.
             settled = seconds_between(vip.claim.since if vip.claim else vip.since, status.now) >= MOVE_S
@@ -133,20 +135,22 @@ def _around(address: Address, vip: VipStatus, segments: Collection[_Segment]) ->
     `vip.ranking` lists only the first RANKED candidates for owner. If it has that many, it may have been cut off, so
     any node is assumed to be a candidate.
     """
-    around = [each for each in segments if address in each.subnet]
-    eligible = len(vip.ranking) >= RANKED or any(not each.nodes.isdisjoint(vip.ranking) for each in around)
+    around = [segment for segment in segments if address in segment.subnet]
+    eligible = len(vip.ranking) >= RANKED or any(
+        not segment.nodes.isdisjoint(vip.ranking) for segment in around
+    )
     return around if eligible else []
 
 
 def check_remote_owners(snapshot: Snapshot) -> Iterator[Finding]:
     """Report addresses whose owner is outside their subnet, with one finding for each pool and subnet."""
     alike: dict[tuple[str, Network], list[RemoteAddress]] = {}
-    for each in remote_addresses(snapshot):
-        alike.setdefault((each.pool, each.subnet), []).append(each)
+    for remote in remote_addresses(snapshot):
+        alike.setdefault((remote.pool, remote.subnet), []).append(remote)
     segments = _segments(snapshot.heard()) if alike else {}
     for (pool, subnet), group in alike.items():
-        owners = sorted({each.owner for each in group})
-        failed = [each.address for each in group if each.failed]
+        owners = sorted({remote.owner for remote in group})
+        failed = [remote.address for remote in group if remote.failed]
         cause = (
             f"{named('owner', owners)} {'has' if len(owners) == 1 else 'have'} no address in {subnet}, "
             f"unlike {few(sorted(segments[subnet].nodes))}"
@@ -154,14 +158,17 @@ def check_remote_owners(snapshot: Snapshot) -> Iterator[Finding]:
         if failed:
             cause += f", and connections to {few(failed)} get no answer"
         else:
-            cause += f", and no frame from a speaker on that segment arrives there, so clients probably get no {question(subnet.version)} answer"
+            cause += (
+                ", and no frame from a speaker on that segment arrives there, "
+                f"so clients probably get no {question(subnet.version)} answer"
+            )
         yield finding(
             "OwnerOutsideSubnet",
-            named("address", [each.address for each in group]),
+            named("address", [remote.address for remote in group]),
             cause,
             _remedy(snapshot, pool, segments[subnet], segments.values(), owners),
             nodes=owners,
-            services=(key for each in group for key in each.services),
+            services=(key for remote in group for key in remote.services),
             severity="error" if failed else None,
         )
 
@@ -170,7 +177,7 @@ def _remedy(
     snapshot: Snapshot, pool: str, segment: _Segment, segments: Collection[_Segment], owners: Collection[str]
 ) -> str:
     """Suggest an L2Advertisement node selector that excludes `owners` and all other nodes off the segment."""
-    inside = set[str]().union(*(each.nodes for each in segments if each.subnet.overlaps(segment.subnet)))
+    inside = set[str]().union(*(other.nodes for other in segments if other.subnet.overlaps(segment.subnet)))
     others = {node: status for node, status in snapshot.heard().items() if node not in inside}
     outside = sorted(
         {*owners, *(node for node, status in others.items() if segment.is_heard(status) is False)}
@@ -180,7 +187,9 @@ def _remedy(
         steps.append(
             "a ConfigMap cannot select nodes, so apply the output of `vipring convert --live` and delete the ConfigMap"
         )
-    theirs = [each.subnet for each in segments if each is not segment and not each.nodes.isdisjoint(outside)]
+    theirs = [
+        other.subnet for other in segments if other is not segment and not other.nodes.isdisjoint(outside)
+    ]
     rows = snapshot.table.addresses if snapshot.table else ()
     addresses = [address for row in rows if row.elected and (address := parse(row.address))]
     if served := [str(subnet) for subnet in theirs if any(address in subnet for address in addresses)]:

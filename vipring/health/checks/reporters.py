@@ -25,8 +25,10 @@ TURN_ON: Final = (
     "turn the reporter on with the chart value reporter.enabled=true, or with manifests/reporter.yaml"
 )
 _REMEDIES: Final[dict[str, str]] = {
-    Obstacle.API: "Let its Pods reach the API server, also through NetworkPolicies, and restore the reporter's ClusterRole "
-    "from the chart or manifests/reporter.yaml.",
+    Obstacle.API: (
+        "Let its Pods reach the API server, also through NetworkPolicies, "
+        "and restore the reporter's ClusterRole from the chart or manifests/reporter.yaml."
+    ),
     Obstacle.POLICY: "restore its ValidatingAdmissionPolicy and the binding from the chart or manifests/reporter.yaml",
     Obstacle.WRITES_REFUSED: "Give the reporter's ClusterRole the verb patch on pods/status and endpointslices again. "
     "If an admission webhook refuses the writes, exempt the reporter's account in that webhook's matchConditions.",
@@ -39,7 +41,10 @@ _REMEDIES: Final[dict[str, str]] = {
     Obstacle.NOT_IN_RING: "Start the speakers of these nodes, and allow TCP and UDP port 7946 between all nodes.",
     Obstacle.PROBES_INTERCEPTED: "take its Pods out of the service mesh",
     Obstacle.NODE_UNREACHABLE: "Allow TCP port 7472 from its Pods to these nodes, in firewalls and NetworkPolicies.",
-    Obstacle.PODS_UNREACHABLE: "Let its Pods reach the endpoint port of one Pod on each of these nodes, by a rule in the NetworkPolicy that selects that Pod.",
+    Obstacle.PODS_UNREACHABLE: (
+        "Let its Pods reach the endpoint port of one Pod on each of these nodes, "
+        "by a rule in the NetworkPolicy that selects that Pod."
+    ),
 }
 _OF_A_SPEAKER: Final = (
     Obstacle.NO_SPEAKERS,
@@ -51,13 +56,13 @@ _OF_A_SPEAKER: Final = (
 
 
 def _against_marks(status: ReporterStatus) -> list[ObstacleStatus]:
-    return [each for each in status.obstacles if each.code != Obstacle.CANNOT_PUBLISH]
+    return [obstacle for obstacle in status.obstacles if obstacle.code != Obstacle.CANNOT_PUBLISH]
 
 
 def reporter_conditions(snapshot: Snapshot) -> dict[str, Condition]:
     """Return each reporter replica's state and its reason, keyed by Pod name. `ReporterRow` lists the states."""
     down = down_nodes(snapshot) if snapshot.reporters else set()
-    return {each.pod.name: _condition(snapshot, each, down) for each in snapshot.reporters}
+    return {reporter.pod.name: _condition(snapshot, reporter, down) for reporter in snapshot.reporters}
 
 
 def _condition(snapshot: Snapshot, reporter: Reporter, down: set[str]) -> Condition:
@@ -72,7 +77,7 @@ def _condition(snapshot: Snapshot, reporter: Reporter, down: set[str]) -> Condit
     # Give a new replica time to contact the speakers, and a new admission policy time to take effect.
     if is_ending(snapshot, pod) or snapshot.age_s(pod.created if status.ready else pod.changed) < WAITING_S:
         return Condition("starting", why)
-    if status.ready and all(_concerns_further_death(each, down) for each in obstacles):
+    if status.ready and all(_concerns_further_death(obstacle, down) for obstacle in obstacles):
         return Condition("ready", why)
     return Condition("blocked" if obstacles else "notReady", why)
 
@@ -88,13 +93,15 @@ def _concerns_further_death(obstacle: ObstacleStatus, down: set[str]) -> bool:
 
 def _covers(status: ReporterStatus, node: str) -> bool:
     """Return whether a reporter replica is ready and able to mark the Pods of `node` as not ready."""
-    return status.ready and all(each.nodes and node not in each.nodes for each in _against_marks(status))
+    return status.ready and all(
+        obstacle.nodes and node not in obstacle.nodes for obstacle in _against_marks(status)
+    )
 
 
 def would_report(snapshot: Snapshot, node: str) -> bool:
     """Return whether a replica on another node could mark the Pods of `node`, if that died now."""
-    statuses = (each.status for each in snapshot.reporters if each.status is not None)
-    return any(_covers(each, node) and each.node != node for each in statuses)
+    statuses = (reporter.status for reporter in snapshot.reporters if reporter.status is not None)
+    return any(_covers(status, node) and status.node != node for status in statuses)
 
 
 def current_statuses(snapshot: Snapshot) -> list[ReporterStatus]:
@@ -102,16 +109,18 @@ def current_statuses(snapshot: Snapshot) -> list[ReporterStatus]:
 
     If no replica has access, all statuses are returned.
     """
-    statuses = [each.status for each in snapshot.reporters if each.status is not None]
-    return [each for each in statuses if all(one.code != Obstacle.API for one in each.obstacles)] or statuses
+    statuses = [reporter.status for reporter in snapshot.reporters if reporter.status is not None]
+    return [
+        status for status in statuses if all(obstacle.code != Obstacle.API for obstacle in status.obstacles)
+    ] or statuses
 
 
 def marked_pods(snapshot: Snapshot) -> dict[str, str]:
     """Map each Pod that the reporter marked not ready to its node, ordered by node and Pod."""
     pairs = {
         (node, pod)
-        for each in current_statuses(snapshot)
-        for node, pods in each.marked.items()
+        for status in current_statuses(snapshot)
+        for node, pods in status.marked.items()
         for pod in pods
     }
     return {pod: node for node, pod in sorted(pairs)}
@@ -133,10 +142,10 @@ def check_marks(snapshot: Snapshot) -> Iterator[Finding]:
 def check_reporters(snapshot: Snapshot) -> Iterator[Finding]:
     """Report problems of the reporter's replicas. They are warnings only if no other replica can take over."""
     known = reporter_conditions(snapshot)
-    pods = {each.pod.name: each.pod for each in snapshot.reporters}
+    pods = {reporter.pod.name: reporter.pod for reporter in snapshot.reporters}
 
     def having(*states: State) -> list[str]:
-        return [name for name, each in known.items() if each.state in states]
+        return [name for name, condition in known.items() if condition.state in states]
 
     # Replicas must run on different nodes, so with too few nodes one stays Pending for ever. Report an unscheduled
     # replica only if a usable node has no replica, or if no replica is on a live node.
@@ -153,7 +162,8 @@ def check_reporters(snapshot: Snapshot) -> Iterator[Finding]:
         remedy = "Allow TCP port 7472 from the API servers to its Pods, in NetworkPolicies and in its --status-from."
         yield _cannot_work(silent, cause, remedy)
     yield from _obstacles(
-        snapshot, [each for each in snapshot.reporters if each.pod.name in having("ready", "blocked")]
+        snapshot,
+        [reporter for reporter in snapshot.reporters if reporter.pod.name in having("ready", "blocked")],
     )
     yield from _oversized(snapshot)
     yield from _unpublished(snapshot)
@@ -168,7 +178,7 @@ def check_reporters(snapshot: Snapshot) -> Iterator[Finding]:
         yield _cannot_work([*known], cause, remedy, _severity(snapshot))
     elif len(occupied) == 1 and has_room and having("ready", "blocked", "silent") == [*known]:
         # Do not advise moving a replica off the only control-plane node. Without its API server, none could mark Pods.
-        if occupied == {each.name for each in snapshot.nodes if each.control_plane}:
+        if occupied == {node.name for node in snapshot.nodes if node.control_plane}:
             return
         yield _cannot_work(
             [*known],
@@ -184,9 +194,11 @@ def _oversized(snapshot: Snapshot) -> Iterator[Finding]:
 
     Each limit gets one note. It is never a warning, because all other Pods are still covered.
     """
-    found = {one for each in current_statuses(snapshot) for one in each.oversized}
-    for kind, message in sorted({(each.kind, each.message) for each in found}):
-        names = sorted(each.name for each in found if (each.kind, each.message) == (kind, message))
+    found = {skipped for status in current_statuses(snapshot) for skipped in status.oversized}
+    for kind, message in sorted({(skipped.kind, skipped.message) for skipped in found}):
+        names = sorted(
+            skipped.name for skipped in found if (skipped.kind, skipped.message) == (kind, message)
+        )
         what = f"the Pods of {named('namespace', names)}" if kind == "Namespace" else named("Pod", names)
         yield finding(
             "ReporterCannotWork",
@@ -203,9 +215,9 @@ def _unpublished(snapshot: Snapshot) -> Iterator[Finding]:
     The speakers need that list to reset open connections to those Pods. The marking itself still works.
     """
     messages = {
-        each.pod.name: obstacle.message
-        for each in snapshot.reporters
-        for obstacle in (each.status.obstacles if each.status else ())
+        reporter.pod.name: obstacle.message
+        for reporter in snapshot.reporters
+        for obstacle in (reporter.status.obstacles if reporter.status else ())
         if obstacle.code == Obstacle.CANNOT_PUBLISH
     }
     if messages:
@@ -221,22 +233,22 @@ def _unpublished(snapshot: Snapshot) -> Iterator[Finding]:
 
 def _usable_nodes(snapshot: Snapshot) -> set[str]:
     """Return the uncordoned nodes with a responding speaker, which could run a reporter. Taints are ignored."""
-    return snapshot.heard().keys() - {each.name for each in snapshot.nodes if each.cordoned}
+    return snapshot.heard().keys() - {node.name for node in snapshot.nodes if node.cordoned}
 
 
 def _obstacles(snapshot: Snapshot, replicas: list[Reporter]) -> Iterator[Finding]:
     by_code: dict[str, list[tuple[Reporter, ObstacleStatus]]] = {}
-    for each in replicas:
-        for obstacle in _against_marks(each.status) if each.status else ():
-            by_code.setdefault(obstacle.code, []).append((each, obstacle))
+    for replica in replicas:
+        for obstacle in _against_marks(replica.status) if replica.status else ():
+            by_code.setdefault(obstacle.code, []).append((replica, obstacle))
     for code, found in by_code.items():
         first, obstacle = found[0]
-        nodes = sorted({node for _, each in found for node in each.nodes})
+        nodes = sorted({node for _, reported in found for node in reported.nodes})
         effect = f"it may be unable to mark the Pods of {few(nodes)}" if nodes else "it cannot mark Pods"
         # If an unresponsive speaker explains the failure, make it a note. The speaker has its own finding.
         follows = nodes and code in _OF_A_SPEAKER and len(snapshot.heard()) < len(snapshot.speakers)
         yield _cannot_work(
-            list(dict.fromkeys(each.pod.name for each, _ in found)),
+            list(dict.fromkeys(replica.pod.name for replica, _ in found)),
             f"{effect}: {shown(obstacle.message, 500)}",
             _REMEDIES.get(code) or restart_remedy(snapshot.namespace, first.pod),
             "note" if follows else _severity(snapshot, *nodes),
@@ -272,9 +284,15 @@ def check_reporter_wanted(snapshot: Snapshot) -> Iterator[Finding]:
     classes = snapshot.inspection.ingress_classes
     if classes or snapshot.inspection.ingress_backends:
         through = few(classes) if classes else "an Ingress"
-        cause = f"some requests through {through} fail for 40 to 50 s after a node's death, because the relay covers only the first hop"
+        cause = (
+            f"some requests through {through} fail for 40 to 50 s after a node's death, "
+            "because the relay covers only the first hop"
+        )
     elif nodes := without_pod_avoidance(snapshot):
-        cause = f"some new connections fail for 40 to 50 s after a node's death, because the relay on {few(nodes)} cannot avoid its Pods"
+        cause = (
+            "some new connections fail for 40 to 50 s after a node's death, "
+            f"because the relay on {few(nodes)} cannot avoid its Pods"
+        )
     else:
         return
     yield finding("ReporterOff", "the reporter", f"it is off: {cause}", TURN_ON)

@@ -56,10 +56,10 @@ def check_resets(snapshot: Snapshot) -> Iterator[Finding]:
     """Report speakers that have --reset-connections but cannot reset any, unless --relay=off is the reason."""
     causes = (
         (part.reason, node)
-        for node, each in _survivors(snapshot).items()
-        if (relay := each.relay) is not None and (part := relay.resets) is not None and not part.on
+        for node, status in _survivors(snapshot).items()
+        if (relay := status.relay) is not None and (part := relay.resets) is not None and not part.on
         if part.reason_code != Reason.RELAY_OFF and part.reason_code not in relay.reset_limits
-        if relay.state != "starting" and codes.unready(each) != Unready.KUBE_PROXY
+        if relay.state != "starting" and codes.unready(status) != Unready.KUBE_PROXY
     )
     for why, nodes in grouped(causes):
         yield of_nodes(
@@ -72,7 +72,9 @@ def check_resets(snapshot: Snapshot) -> Iterator[Finding]:
 
 def check_reset_limits(snapshot: Snapshot) -> Iterator[Finding]:
     """Report nodes that can reset only some of the connections to a dead node, with one finding for each reason."""
-    limits = {node: each.relay.reset_limits for node, each in _survivors(snapshot).items() if each.relay}
+    limits = {
+        node: status.relay.reset_limits for node, status in _survivors(snapshot).items() if status.relay
+    }
     for code, nodes in grouped((code, node) for node, found in limits.items() for code in found):
         consequence, remedy = _LIMITS.get(code, _LATER_LIMIT)
         yield of_nodes("ResetsLimited", nodes, f"{limits[nodes[0]][code]}, so {consequence}", remedy)
@@ -81,14 +83,16 @@ def check_reset_limits(snapshot: Snapshot) -> Iterator[Finding]:
 def check_client_lists(snapshot: Snapshot) -> Iterator[Finding]:
     """Report nodes whose lists of clients to reset after a node's death are full, grouped by reason."""
     full = {
-        node: each.relay
-        for node, each in _survivors(snapshot).items()
-        if each.relay is not None and any(one.full for one in each.relay.client_lists)
+        node: status.relay
+        for node, status in _survivors(snapshot).items()
+        if status.relay is not None and any(client_list.full for client_list in status.relay.client_lists)
     }
     for why, nodes in grouped((_why_full(relay), node) for node, relay in full.items()):
-        lists = [each for node in nodes for each in full[node].client_lists if each.full]
-        namespaces = named("namespace", sorted({name for each in lists for name in each.namespaces}))
-        size = min(each.size for each in lists)
+        lists = [client_list for node in nodes for client_list in full[node].client_lists if client_list.full]
+        namespaces = named(
+            "namespace", sorted({name for client_list in lists for name in client_list.namespaces})
+        )
+        size = min(client_list.size for client_list in lists)
         yield of_nodes(
             "ClientListFull",
             nodes,
@@ -110,11 +114,12 @@ def check_resets_wanted(snapshot: Snapshot) -> Iterator[Finding]:
     """Suggest --reset-connections for the nodes that support it, if the reporter is enabled."""
     if snapshot.inspection is None or not snapshot.reporters:
         return
-    if nodes := [node for node, each in _survivors(snapshot).items() if _lacks_only_the_flag(each)]:
+    if nodes := [node for node, status in _survivors(snapshot).items() if _lacks_only_the_flag(status)]:
         yield of_nodes(
             "ResetsOff",
             nodes,
-            "the reporter is on, but the speaker resets no connections to a dead node's API server and marked Pods, so they hang",
+            "the reporter is on, but the speaker resets no connections to a dead node's API server and marked Pods, "
+            "so they hang",
             "give the speakers --reset-connections, or set the chart value reporter.resetConnections=true",
         )
 

@@ -26,12 +26,12 @@ def only_node(nodes: Iterable[str]) -> str:
     Otherwise "".
     """
     distinct = set(nodes)
-    return distinct.pop() if len(distinct) == 1 else ""
+    return min(distinct) if len(distinct) == 1 else ""
 
 
 def candidates(snapshot: Snapshot) -> dict[str, tuple[str, ...]]:
     """Return the first nodes of each layer 2 address's ranking, as its owner has computed it."""
-    return {vip.address: vip.ranking for each in snapshot.heard().values() for vip in each.vips}
+    return {vip.address: vip.ranking for status in snapshot.heard().values() for vip in status.vips}
 
 
 def check_single_nodes(snapshot: Snapshot) -> Iterator[Finding]:
@@ -42,7 +42,7 @@ def check_single_nodes(snapshot: Snapshot) -> Iterator[Finding]:
     rankings = candidates(snapshot)
     # Do not report an address as depending on one node unless all speakers are in the ring. Otherwise the cause may be
     # a missing speaker, which has its own finding.
-    whole = not any(each.ring.missing or not each.ring.enabled for each in snapshot.heard().values())
+    whole = not any(status.ring.missing or not status.ring.enabled for status in snapshot.heard().values())
     backends = snapshot.inspection.ingress_backends
     by_pods = {key: node for key in backends if (node := only_node(endpoints.get(key, ())))}
     by_announcer: dict[str, str] = {}
@@ -62,7 +62,9 @@ def check_single_nodes(snapshot: Snapshot) -> Iterator[Finding]:
     yield from _single(
         by_announcer,
         "no other node can announce it",
-        "Let spec.nodeSelectors of its advertisement select further nodes with a speaker, and use an address that does not belong to a node. `vipring explain SERVICE` says why each node is excluded.",
+        "Let spec.nodeSelectors of its advertisement select further nodes with a speaker, "
+        "and use an address that does not belong to a node. "
+        "`vipring explain SERVICE` says why each node is excluded.",
     )
 
 
@@ -82,9 +84,9 @@ def check_ingress_replicas(snapshot: Snapshot) -> Iterator[Finding]:
         return
     served = {key for row in snapshot.table.addresses for key in row.services}
     if single := [
-        f"{each.key} ({each.product})"
-        for each in snapshot.inspection.ingress_controllers
-        if each.replicas == 1 and served.isdisjoint(each.services)
+        f"{controller.key} ({controller.product})"
+        for controller in snapshot.inspection.ingress_controllers
+        if controller.replicas == 1 and served.isdisjoint(controller.services)
     ]:
         yield finding(
             "SingleIngressReplica",
@@ -100,7 +102,7 @@ def check_cordons(snapshot: Snapshot) -> Iterator[Finding]:
         return
     table = snapshot.table
     heard = snapshot.heard()
-    cordoned = {each.name for each in snapshot.nodes if each.cordoned and each.name in heard}
+    cordoned = {node.name for node in snapshot.nodes if node.cordoned and node.name in heard}
     unheeded = {node for node in cordoned if not heard[node].maintenance}
     nodes: set[str] = set()
     services: set[str] = set()
@@ -113,7 +115,8 @@ def check_cordons(snapshot: Snapshot) -> Iterator[Finding]:
             "CordonedNodeAnnounces",
             named("node", sorted(nodes)),
             "it is cordoned but still announces addresses, so it accepts new connections until a reboot breaks them",
-            "unless it is meant to serve, give all speakers --cordon-is-maintenance (Helm: speaker.cordonIsMaintenance=true)",
+            "unless it is meant to serve, give all speakers --cordon-is-maintenance "
+            "(Helm: speaker.cordonIsMaintenance=true)",
             nodes=nodes,
             services=services,
         )
@@ -122,17 +125,18 @@ def check_cordons(snapshot: Snapshot) -> Iterator[Finding]:
 def check_flapping(snapshot: Snapshot) -> Iterator[Finding]:
     """Addresses whose owners keep failing."""
     moved = snapshot.inspection.flapping if snapshot.inspection else ()
-    if often := [each for each in moved if len(each.losses) >= FLAPPING_MOVES]:
-        worst = max(often, key=lambda each: len(each.losses))
-        nodes = Counter(node for each in often for node, _ in each.losses)
-        causes = few(sorted({cause for each in often for _, cause in each.losses}))
-        addresses = [each.address for each in often]
+    if often := [flapping for flapping in moved if len(flapping.losses) >= FLAPPING_MOVES]:
+        worst = max(often, key=lambda flapping: len(flapping.losses))
+        nodes = Counter(node for flapping in often for node, _ in flapping.losses)
+        causes = few(sorted({cause for flapping in often for _, cause in flapping.losses}))
+        addresses = [flapping.address for flapping in often]
         yield finding(
             "AddressFlapping",
             named("address", addresses),
             f"{worst.address} has failed over {len(worst.losses)} times in {FLAPPING_S / 60:g} minutes, "
             f"away from {few(node for node, _ in nodes.most_common())} ({causes})",
-            f"Reduce the load of the node that loses it, or repair its network. `vipring timeline {worst.address}` shows each move.",
+            "Reduce the load of the node that loses it, or repair its network. "
+            f"`vipring timeline {worst.address}` shows each move.",
             nodes=nodes,
-            services=(key for each in often for key in each.services),
+            services=(key for flapping in often for key in flapping.services),
         )

@@ -27,7 +27,10 @@ def check_sessions(snapshot: Snapshot) -> Iterator[Finding]:
     """Report BGP and BFD sessions that are down. Routers that fail on the same nodes share one finding."""
     heard = snapshot.heard()
     reached = {
-        codes.router(each) for status in heard.values() for each in status.peers if each.state == ESTABLISHED
+        codes.router(session)
+        for status in heard.values()
+        for session in status.peers
+        if session.state == ESTABLISHED
     }
     troubled: dict[tuple[str, str], dict[str, PeerStatus]] = {}
     for node, status in heard.items():
@@ -63,7 +66,7 @@ def _typical(sessions: Iterable[PeerStatus]) -> PeerStatus:
     """Return a session with the commonest fault."""
     every = list(sessions)
     faults = Counter(map(_why, every))
-    return max(every, key=lambda each: faults[_why(each)])
+    return max(every, key=lambda session: faults[_why(session)])
 
 
 def _remedy(kind: str, session: PeerStatus, nodes: Iterable[str]) -> str:
@@ -112,26 +115,29 @@ def _trouble(status: SpeakerStatus, session: PeerStatus, *, reached: bool) -> st
 
 def check_routes(snapshot: Snapshot) -> Iterator[Finding]:
     """Report BGP peers to which some routes cannot be advertised."""
-    sessions = [(node, each) for node, status in snapshot.heard().items() for each in status.peers]
-    if routers := [*dict.fromkeys(codes.router(each) for _, each in sessions if each.untold)]:
+    sessions = [(node, session) for node, status in snapshot.heard().items() for session in status.peers]
+    if routers := [*dict.fromkeys(codes.router(session) for _, session in sessions if session.untold)]:
         yield finding(
             "AddressNotAnnounced",
             named("peer", routers),
             "some routes cannot be sent to it",
             Advice(Owner.ROUTES_NOT_TAKEN).text,
-            severity="note" if any(each.routes for _, each in sessions) else None,
+            severity="note" if any(session.routes for _, session in sessions) else None,
         )
 
 
 def check_refused_restarts(snapshot: Snapshot) -> Iterator[Finding]:
     """Note the routers that made a new session wait until graceful restart had run out."""
     heard = snapshot.heard().items()
-    if found := [(node, each) for node, status in heard for each in status.peers if each.restart_refused]:
+    if found := [
+        (node, session) for node, status in heard for session in status.peers if session.restart_refused
+    ]:
         nodes = sorted({node for node, _ in found})
         yield finding(
             "RouterRefusesRestart",
-            named("peer", sorted({codes.router(each) for _, each in found})),
-            f"it refused new sessions from {few(nodes)} for a while after a restart or a change of settings, so it may have dropped their routes",
+            named("peer", sorted({codes.router(session) for _, session in found})),
+            f"it refused new sessions from {few(nodes)} for a while after a restart or a change of settings, "
+            "so it may have dropped their routes",
             "on FRR, list each node in place of `bgp listen range`; on BIRD, set `error wait time 1, 5`",
             nodes=nodes,
         )
@@ -142,11 +148,11 @@ def check_failover(snapshot: Snapshot) -> Iterator[Finding]:
     heard = snapshot.heard()
     if snapshot.inspection is None or len(heard) < 2:
         return
-    if slow := [each for status in heard.values() for each in status.peers if _is_slow(each)]:
-        holds = [each.hold_time_s or 0 for each in slow]
+    if slow := [session for status in heard.values() for session in status.peers if _is_slow(session)]:
+        holds = [session.hold_time_s or 0 for session in slow]
         yield finding(
             "SlowBgpFailover",
-            named("peer", sorted({codes.router(each) for each in slow})),
+            named("peer", sorted({codes.router(session) for session in slow})),
             "it would send traffic to a dead node "
             + (f"for up to {max(holds)} s" if all(holds) else "for ever"),
             "use BFD, floating next hops or a short hold time; docs/bgp.md has the router's settings for each",

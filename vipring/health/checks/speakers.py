@@ -107,21 +107,21 @@ def conditions(snapshot: Snapshot) -> dict[str, Condition]:
     missed = snapshot.missed()
     lost = lost_nodes(snapshot)
     return {
-        each.node: _heard(snapshot, heard[each.node], each.pod)
-        if each.node in heard
-        else _unheard(snapshot, each, missed.get(each.node, ""), lost=each.node in lost)
-        for each in snapshot.speakers
+        speaker.node: _heard(snapshot, heard[speaker.node], speaker.pod)
+        if speaker.node in heard
+        else _unheard(snapshot, speaker, missed.get(speaker.node, ""), lost=speaker.node in lost)
+        for speaker in snapshot.speakers
     }
 
 
 def lost_nodes(snapshot: Snapshot) -> set[str]:
     """Return the nodes whose Ready condition is Unknown, because their kubelets no longer report."""
-    return {each.name for each in snapshot.nodes if each.ready == "Unknown"}
+    return {node.name for node in snapshot.nodes if node.ready == "Unknown"}
 
 
 def down_nodes(snapshot: Snapshot) -> set[str]:
     """Return the nodes whose speakers are down, or whose Ready condition is Unknown."""
-    down = {node for node, each in conditions(snapshot).items() if each.state == "down"}
+    down = {node for node, condition in conditions(snapshot).items() if condition.state == "down"}
     return down | lost_nodes(snapshot)
 
 
@@ -129,9 +129,9 @@ def kernel_answers(snapshot: Snapshot, nodes: Iterable[str]) -> dict[str, bool]:
     """Return whether most of the relays' pings reach each of these nodes. A node that no relay pings is left out."""
     probes = {node: Counter[str]() for node in nodes}
     for status in snapshot.heard().values() if probes else ():
-        for each in status.relay.neighbours if status.relay else ():
-            if each.node in probes and each.state != "probing":
-                probes[each.node][each.state] += 1
+        for neighbour in status.relay.neighbours if status.relay else ():
+            if neighbour.node in probes and neighbour.state != "probing":
+                probes[neighbour.node][neighbour.state] += 1
     return {node: 2 * states["silent"] < states.total() for node, states in probes.items() if states}
 
 
@@ -182,7 +182,7 @@ def _heard(snapshot: Snapshot, status: SpeakerStatus, pod: PodFacts | None) -> C
     code = codes.unready(status)
     patience_s = WAITING_S if code in _WAITS else FIRST_S
     starting = has_just_started(status, patience_s) and code not in NO_CONFIG
-    left = any(each.is_self and each.state == "left" for each in status.ring.members)
+    left = any(member.is_self and member.state == "left" for member in status.ring.members)
     ending = (
         is_ending(snapshot, pod) if pod is not None and pod.terminating else code == Unready.LEAVING or left
     )
@@ -234,7 +234,7 @@ def down_by_url(snapshot: Snapshot) -> dict[str, str]:
         # Ignore nodes that are absent from the ring of a just started speaker. It may not have discovered them yet.
         if in_ring != "absent" or not has_just_started(table)
     }
-    return {node: each.reason for node, each in known.items() if each.state == "down"}
+    return {node: condition.reason for node, condition in known.items() if condition.state == "down"}
 
 
 def _is_alive(snapshot: Snapshot, node: str, in_ring: str) -> bool:
@@ -243,14 +243,14 @@ def _is_alive(snapshot: Snapshot, node: str, in_ring: str) -> bool:
     `in_ring` is the node's state if the other speakers miss it, such as "dead" or "left", and otherwise empty.
     """
     members = snapshot.table.ring.members if snapshot.table is not None else ()
-    return not in_ring and any(each.name == node and each.state == "alive" for each in members)
+    return not in_ring and any(member.name == node and member.state == "alive" for member in members)
 
 
 def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
     """Report speakers that are down, absent, unreachable, not ready, starting or in maintenance."""
     known = conditions(snapshot)
-    speakers = {each.node: each for each in snapshot.speakers}
-    unheard = [node for node, each in known.items() if each.state in {"down", "absent", "silent"}]
+    speakers = {speaker.node: speaker for speaker in snapshot.speakers}
+    unheard = [node for node, condition in known.items() if condition.state in {"down", "absent", "silent"}]
     for changed in changed_addresses(snapshot, (node for node in unheard if not speakers[node].refused)):
         del known[changed.node]
         yield changed
@@ -259,7 +259,7 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
         yield taken
 
     def nodes(state: State) -> list[str]:
-        return [node for node, each in known.items() if each.state == state]
+        return [node for node, condition in known.items() if condition.state == state]
 
     yield from _down(snapshot, {node: known[node].reason for node in nodes("down")})
     for why, absent in grouped((known[node].reason, node) for node in nodes("absent")):
@@ -274,7 +274,8 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
             "SpeakerSilent",
             silent,
             f"the speaker does not answer through the API server: {known[silent[0]].reason}",
-            "Allow TCP port 7472 from the API servers in the node's firewall. If that port is open, the speaker may hang. "
+            "Allow TCP port 7472 from the API servers in the node's firewall. "
+            "If that port is open, the speaker may hang. "
             + restart_remedy(snapshot.namespace, speakers[silent[0]].pod),
         )
     heard = snapshot.heard()
@@ -300,7 +301,7 @@ def check_speakers(snapshot: Snapshot) -> Iterator[Finding]:
 
 def _down(snapshot: Snapshot, reasons: dict[str, str]) -> Iterator[Finding]:
     """Report the nodes that are down. `reasons` says for each how that is known."""
-    pods = {each.node: each.pod for each in snapshot.speakers}
+    pods = {speaker.node: speaker.pod for speaker in snapshot.speakers}
     # Do not call a node with a lossy link frozen. There too, some pings get through although the speaker seems dead.
     lossy, _ = packet_loss(snapshot)
     pinged = kernel_answers(snapshot, reasons.keys() - lossy)
@@ -334,9 +335,9 @@ def _down(snapshot: Snapshot, reasons: dict[str, str]) -> Iterator[Finding]:
 def check_restarts(snapshot: Snapshot) -> Iterator[Finding]:
     """Report speakers that are crash-looping, although they respond at the moment."""
     pods = [
-        each.pod
-        for each in snapshot.speakers
-        if each.pod and each.status and _keeps_restarting(snapshot, each.pod, each.status)
+        speaker.pod
+        for speaker in snapshot.speakers
+        if speaker.pod and speaker.status and _keeps_restarting(snapshot, speaker.pod, speaker.status)
     ]
     if pods:
         worst = max(pods, key=lambda pod: pod.restarts)
@@ -344,7 +345,8 @@ def check_restarts(snapshot: Snapshot) -> Iterator[Finding]:
         yield of_nodes(
             "SpeakerRestarting",
             nodes,
-            f"the speaker keeps restarting: {worst.restarts} times on {worst.node}, most recently in the last {RECOVERED_S / 60:g} minutes",
+            f"the speaker keeps restarting: {worst.restarts} times on {worst.node}, "
+            f"most recently in the last {RECOVERED_S / 60:g} minutes",
             f"Correct the last error in {log_command(snapshot.namespace, worst, previous=True)}. If there is none, "
             "the speaker was probably killed. Then raise the memory limit in its DaemonSet, and remove any CPU limit.",
         )
@@ -365,7 +367,7 @@ def lacks_pods(snapshot: Snapshot, daemon_set: DaemonSetFacts) -> bool:
 
     The Pod list is checked too, because the DaemonSet's status may be older.
     """
-    desired = sum(each.desired for each in snapshot.daemon_sets)
+    desired = sum(other.desired for other in snapshot.daemon_sets)
     return daemon_set.scheduled < daemon_set.desired and len(snapshot.speakers) < desired
 
 
@@ -376,7 +378,8 @@ def is_creating_pods(snapshot: Snapshot, daemon_set: DaemonSetFacts) -> bool:
     Pod's deletion and the next one's creation.
     """
     newest_s = min(
-        (snapshot.age_s(each.pod.created) for each in snapshot.speakers if each.pod), default=SPEAKER_START_S
+        (snapshot.age_s(speaker.pod.created) for speaker in snapshot.speakers if speaker.pod),
+        default=SPEAKER_START_S,
     )
     leaving = any(
         state == "left" and snapshot.member_age_s(node) < WAITING_S
@@ -387,39 +390,43 @@ def is_creating_pods(snapshot: Snapshot, daemon_set: DaemonSetFacts) -> bool:
 
 def check_daemon_sets(snapshot: Snapshot) -> Iterator[Finding]:
     """Report speaker DaemonSets that select no node, or that lack Pods on some nodes."""
-    if not snapshot.speakers and not any(each.desired for each in snapshot.daemon_sets):
-        for each in snapshot.daemon_sets:
-            new = snapshot.age_s(each.created) < FIRST_S
+    if not snapshot.speakers and not any(daemon_set.desired for daemon_set in snapshot.daemon_sets):
+        for daemon_set in snapshot.daemon_sets:
+            new = snapshot.age_s(daemon_set.created) < FIRST_S
             remedy = (
                 "Change the nodeSelector and affinity of its Pods to labels that the nodes have, and add tolerations "
-                f"for the nodes' taints. `kubectl describe daemonset -n {snapshot.namespace} {each.name}` shows them."
+                "for the nodes' taints. "
+                f"`kubectl describe daemonset -n {snapshot.namespace} {daemon_set.name}` shows them."
             )
             kind, remedy = ("PodStarting", WAIT) if new else ("SpeakerAbsent", remedy)
             yield finding(
                 kind,
-                f"DaemonSet {each.name}",
+                f"DaemonSet {daemon_set.name}",
                 "it selects no node, so no speaker runs",
                 remedy,
                 severity="warning",
             )
-    for each in snapshot.daemon_sets:
-        if not lacks_pods(snapshot, each):
+    for daemon_set in snapshot.daemon_sets:
+        if not lacks_pods(snapshot, daemon_set):
             continue
-        cause = f"only {each.scheduled} of {each.desired} nodes have a speaker's Pod"
-        if is_creating_pods(snapshot, each):
-            if any(one.state == "starting" for one in conditions(snapshot).values()):
+        cause = f"only {daemon_set.scheduled} of {daemon_set.desired} nodes have a speaker's Pod"
+        if is_creating_pods(snapshot, daemon_set):
+            if any(condition.state == "starting" for condition in conditions(snapshot).values()):
                 continue
-            yield finding("PodStarting", f"DaemonSet {each.name}", cause, WAIT)
-        elif each.failed_create:
-            why, advice = of_daemon_set(each.failed_create, namespace=snapshot.namespace, name=each.name)
-            yield finding("SpeakerAbsent", f"DaemonSet {each.name}", f"{cause}: {why}", advice.text)
+            yield finding("PodStarting", f"DaemonSet {daemon_set.name}", cause, WAIT)
+        elif daemon_set.failed_create:
+            why, advice = of_daemon_set(
+                daemon_set.failed_create, namespace=snapshot.namespace, name=daemon_set.name
+            )
+            yield finding("SpeakerAbsent", f"DaemonSet {daemon_set.name}", f"{cause}: {why}", advice.text)
         else:
-            usual = Advice(Start.POD_SECURITY, namespace=snapshot.namespace, name=each.name)
+            usual = Advice(Start.POD_SECURITY, namespace=snapshot.namespace, name=daemon_set.name)
             remedy = (
-                f"Its Event FailedCreate in `kubectl describe daemonset -n {snapshot.namespace} {each.name}` names the "
+                "Its Event FailedCreate in "
+                f"`kubectl describe daemonset -n {snapshot.namespace} {daemon_set.name}` names the "
                 f"policy or quota to change. Usually it is Pod Security: {usual.text}"
             )
-            yield finding("SpeakerAbsent", f"DaemonSet {each.name}", cause, remedy)
+            yield finding("SpeakerAbsent", f"DaemonSet {daemon_set.name}", cause, remedy)
 
 
 def check_links(snapshot: Snapshot) -> Iterator[Finding]:
@@ -433,7 +440,7 @@ def check_links(snapshot: Snapshot) -> Iterator[Finding]:
         # Ignore ::/0: a node without IPv6 always reports that it has no link to this prefix. That is no fault while
         # other nodes have IPv6.
         elif known[node].state != "starting" and (
-            segments := [each for each in unexplained(lost, status) if each != "::/0"]
+            segments := [prefix for prefix in unexplained(lost, status) if prefix != "::/0"]
         ):
             causes.append((f"it has no working link to {few(segments)}", node))
     everywhere = lost_everywhere(snapshot.table) if snapshot.table is not None else []
@@ -453,7 +460,7 @@ def check_links(snapshot: Snapshot) -> Iterator[Finding]:
 
 def check_ring(snapshot: Snapshot) -> Iterator[Finding]:
     """Report speakers whose ring is disabled. This is only a note with one node, or if all addresses use BGP."""
-    alone = [node for node, each in snapshot.heard().items() if not each.ring.enabled]
+    alone = [node for node, status in snapshot.heard().items() if not status.ring.enabled]
     if alone:
         rows = snapshot.table.addresses if snapshot.table is not None else ()
         only_bgp = bool(rows) and not any(row.elected for row in rows)
@@ -461,7 +468,8 @@ def check_ring(snapshot: Snapshot) -> Iterator[Finding]:
             "RingOff",
             alone,
             f"the speaker has no ring: {WITHOUT_RING}",
-            "set METALLB_ML_BIND_ADDR and METALLB_ML_LABELS on the DaemonSet; the log line `ringOff` names what is missing",
+            "set METALLB_ML_BIND_ADDR and METALLB_ML_LABELS on the DaemonSet; "
+            "the log line `ringOff` names what is missing",
             severity="note" if only_bgp or (len(snapshot.speakers) == 1 and not snapshot.by_url) else None,
         )
 
@@ -476,7 +484,10 @@ def without_relay(snapshot: Snapshot) -> str:
         if snapshot.reporters
         else "for 40 to 50 s"
     )
-    return f"open connections break or hang when an address moves, and after a node's death some new ones fail {how_long}"
+    return (
+        "open connections break or hang when an address moves, "
+        f"and after a node's death some new ones fail {how_long}"
+    )
 
 
 def relay_remedy(snapshot: Snapshot, remedy: str) -> str:
@@ -486,18 +497,21 @@ def relay_remedy(snapshot: Snapshot, remedy: str) -> str:
     """
     if snapshot.reporters or len(snapshot.speakers) < 2:
         return remedy
-    return f"{remedy.removesuffix('.')}. The reporter (reporter.enabled=true) shortens the failures after a death to about 2 s."
+    return (
+        f"{remedy.removesuffix('.')}. "
+        "The reporter (reporter.enabled=true) shortens the failures after a death to about 2 s."
+    )
 
 
 def check_relay(snapshot: Snapshot) -> Iterator[Finding]:
     """Report nodes whose relay is unavailable: as a warning with --relay=on, and otherwise as a note."""
     relays = {
-        node: each.relay
-        for node, each in snapshot.heard().items()
-        if each.relay is not None and codes.unready(each) != Unready.KUBE_PROXY
+        node: status.relay
+        for node, status in snapshot.heard().items()
+        if status.relay is not None and codes.unready(status) != Unready.KUBE_PROXY
     }
     for why, nodes in grouped(
-        (each.reason, node) for node, each in relays.items() if each.state == "unavailable"
+        (relay.reason, node) for node, relay in relays.items() if relay.state == "unavailable"
     ):
         remedy = (
             "Start kube-proxy on the node, or correct the error that its log names. "
@@ -520,12 +534,12 @@ def without_pod_avoidance(snapshot: Snapshot) -> list[str]:
     Steering needs a second live node to relay to. So both nodes of a two-node cluster are included, and so is the last
     live node of a larger one.
     """
-    nodes = {each.node for each in snapshot.speakers}
+    nodes = {speaker.node for speaker in snapshot.speakers}
     alone = len(nodes) == 2 or len(nodes - down_nodes(snapshot)) == 1 < len(nodes)
     return [
         node
-        for node, each in snapshot.heard().items()
-        if (relay := each.relay) is not None
+        for node, status in snapshot.heard().items()
+        if (relay := status.relay) is not None
         and (
             relay.state in {"off", "unavailable"}
             or alone
@@ -537,11 +551,11 @@ def without_pod_avoidance(snapshot: Snapshot) -> list[str]:
 def check_pod_avoidance(snapshot: Snapshot) -> Iterator[Finding]:
     """Report relays that preserve open connections, but cannot steer new ones away from a dead node's Pods."""
     parts = {
-        node: each.relay.parts.get(RelayPart.SECOND_CHOICE)
-        for node, each in snapshot.heard().items()
-        if each.relay is not None
+        node: status.relay.parts.get(RelayPart.SECOND_CHOICE)
+        for node, status in snapshot.heard().items()
+        if status.relay is not None
     }
-    for why, nodes in grouped((each.reason, node) for node, each in parts.items() if each and not each.on):
+    for why, nodes in grouped((part.reason, node) for node, part in parts.items() if part and not part.on):
         yield of_nodes(
             "SecondChoiceOff",
             nodes,

@@ -24,10 +24,10 @@ def shares_by_address(snapshot: Snapshot) -> dict[str, dict[str, float]]:
     heard = snapshot.heard()
     owners = {row.address: row.owner for row in table.addresses if row.elected}
     for node, status in (*heard.items(), (None, table)):
-        for each in status.spread:
+        for spread in status.spread:
             # If shares differ by interface, use the interface with the most nodes.
-            if shares := max(each.shares.values(), key=len, default=None):
-                found.update((address, shares) for address in each.addresses if owners.get(address) == node)
+            if shares := max(spread.shares.values(), key=len, default=None):
+                found.update((address, shares) for address in spread.addresses if owners.get(address) == node)
     return found
 
 
@@ -43,7 +43,8 @@ def check_spreading(snapshot: Snapshot) -> Iterator[Finding]:
             "NotSpread",
             named("node", sorted(nodes)),
             f"it is left out of spreading, because {why}",
-            f"Let those nodes meet the requirements in docs/spread.md, or remove the annotation {SPREAD}. `vipring explain {min(keys or addresses)}` shows each node's share.",
+            f"Let those nodes meet the requirements in docs/spread.md, or remove the annotation {SPREAD}. "
+            f"`vipring explain {min(keys or addresses)}` shows each node's share.",
             nodes=nodes,
             services=keys,
         )
@@ -70,13 +71,16 @@ def _obstacles(
         nodes.add(node)
         affected.update(addresses)
 
-    for node, each in ((node, each) for node, status in heard.items() for each in status.spread):
-        if each.announced:
-            if why := ("" if each.shares else problems[node]) or each.not_spread:
-                add(why, node, *each.addresses)
-            for other in each.unreached:
-                add(problems.get(other) or "relayed probes get no answer from there", other, *each.addresses)
-    for address in (address for each in table.spread for address in each.addresses):
+    spreads = ((node, spread) for node, status in heard.items() for spread in status.spread)
+    for node, spread in spreads:
+        if spread.announced:
+            if why := ("" if spread.shares else problems[node]) or spread.not_spread:
+                add(why, node, *spread.addresses)
+            for other in spread.unreached:
+                add(
+                    problems.get(other) or "relayed probes get no answer from there", other, *spread.addresses
+                )
+    for address in (address for spread in table.spread for address in spread.addresses):
         for node in foreign.intersection(announcers.get(address, ())):
             add(problems[node], node, address)
     return found

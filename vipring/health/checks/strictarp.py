@@ -23,19 +23,21 @@ def check_strict_arp(snapshot: Snapshot) -> Iterator[Finding]:
     if not (answered or seen.before_install):
         return
     services = (key for keys in answered for key in keys)
-    answers = {node: each.responder.kernel_answers for node, each in snapshot.heard().items()}
+    answers = {node: status.responder.kernel_answers for node, status in snapshot.heard().items()}
     # With a single node this is harmless, because that node owns every address anyway.
     severity: Severity = "note" if len(snapshot.nodes) == 1 else "error"
     if nodes := sorted(node for node in answers if answers[node]):
         where = f"in {seen.kube_proxy.source}" if seen.kube_proxy else "in kube-proxy's configuration"
-        cause, remedy = _CAUSE.format("the kernel there"), _REMEDY.format(where)
+        cause = _CAUSE.format("the kernel there")
+        remedy = _REMEDY.format(where)
         yield finding(
             "StrictArpOff", named("node", nodes), cause, remedy, services=services, severity=severity
         )
     elif answers and None not in answers.values():
         return  # The nodes' kernel settings are fine. Ignore the ConfigMap, which may be stale.
     elif seen.kube_proxy is not None and seen.kube_proxy.ipvs and not seen.kube_proxy.strict_arp:
-        cause, remedy = _CAUSE.format("every node"), _REMEDY.format("there")
+        cause = _CAUSE.format("every node")
+        remedy = _REMEDY.format("there")
         yield finding(
             "StrictArpOff", seen.kube_proxy.source, cause, remedy, services=services, severity=severity
         )
@@ -50,7 +52,7 @@ def needs_kube_proxy(snapshot: Snapshot) -> bool:
 
 def _by_arp(snapshot: Snapshot) -> list[tuple[str, ...]]:
     rows = snapshot.table.addresses if snapshot.table is not None else ()
-    return [each.services for each in rows if each.elected and "." in each.address]
+    return [row.services for row in rows if row.elected and "." in row.address]
 
 
 def _knows(status: SpeakerStatus) -> bool:
@@ -67,4 +69,4 @@ def _knows(status: SpeakerStatus) -> bool:
 def reports_ipvs(status: SpeakerStatus) -> bool:
     """Return whether a speaker's relay has found kube-proxy in IPVS mode on its node."""
     relay = status.relay
-    return relay is not None and any(each.reason_code == Reason.IPVS for each in relay.parts.values())
+    return relay is not None and any(part.reason_code == Reason.IPVS for part in relay.parts.values())

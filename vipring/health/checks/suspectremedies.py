@@ -77,8 +77,8 @@ class _Words(NamedTuple):
     @property
     def target_port(self) -> str:
         """The targetPort as the Service has it."""
-        ports = (each for each in self.failure.service.ports if each.protocol == "TCP")
-        return next((str(each.target_port) for each in ports if each.target_port), "")
+        ports = (port for port in self.failure.service.ports if port.protocol == "TCP")
+        return next((str(port.target_port) for port in ports if port.target_port), "")
 
     @property
     def capture(self) -> str:
@@ -95,22 +95,26 @@ def remedy_for(group: Sequence[Suspicion], nodes: Sequence[str] = ()) -> str:
 
     `nodes` are the suspected nodes. By default, they are those at which the connections may have ended.
     """
-    ranked = [(rank, suspect, each.failure) for each in group for rank, suspect in enumerate(each.suspects)]
+    ranked = [
+        (rank, suspect, suspicion.failure)
+        for suspicion in group
+        for rank, suspect in enumerate(suspicion.suspects)
+    ]
     fitting: dict[Suspect, list[Failure]] = {}
-    for _, suspect, failure in sorted(ranked, key=lambda each: each[0]):
+    for _, suspect, failure in sorted(ranked, key=lambda entry: entry[0]):
         fitting.setdefault(suspect, []).append(failure)
     remedies = [REMEDIES[suspect](_words(failures, nodes)) for suspect, failures in fitting.items()]
     if len(remedies) == 1:
         return remedies[0]
-    numbered = " ".join(f"({place}) {each}" for place, each in enumerate(remedies[:MOST_SUSPECTS], 1))
+    numbered = " ".join(f"({place}) {remedy}" for place, remedy in enumerate(remedies[:MOST_SUSPECTS], 1))
     return f"These causes fit, the likeliest first. {numbered}"
 
 
 def _words(failures: Sequence[Failure], nodes: Sequence[str]) -> _Words:
-    suspected = nodes or sorted({node for each in failures for node in each.failing_nodes})
-    numbers = sorted({each.target.port for each in failures if each.target.port})
+    suspected = nodes or sorted({node for failure in failures for node in failure.failing_nodes})
+    numbers = sorted({failure.target.port for failure in failures if failure.target.port})
     ports = f"TCP port {few(map(str, numbers))}" if numbers else "the Service's targetPort"
-    owners = sorted({each.connection.node for each in failures})
+    owners = sorted({failure.connection.node for failure in failures})
     return _Words(failures[0], few(suspected), ports, few(owners))
 
 
@@ -189,7 +193,10 @@ def _admit_clients(words: _Words) -> str:
     port = words.failure.target.port or words.target_port or "TARGET-PORT"
     more = " List the Service's other target ports there too." if len(words.failure.service.ports) > 1 else ""
     if words.failure.target.partly_isolated:
-        return f"add `{{ports: [{{port: {port}}}]}}` to spec.ingress of one of these policies, for all Pods that it selects.{more}"
+        return (
+            f"add `{{ports: [{{port: {port}}}]}}` to spec.ingress of one of these policies, "
+            f"for all Pods that it selects.{more}"
+        )
     return (
         f"create a further NetworkPolicy in the namespace {words.namespace} with "
         f"`spec: {{podSelector: {{matchLabels: {labels}}}, ingress: [{{ports: [{{port: {port}}}]}}]}}`.{more}"
@@ -237,8 +244,8 @@ def _node_firewall(words: _Words) -> str:
 def _address_firewall(words: _Words) -> str:
     return (
         f"The firewall of {words.nodes} blocks this address. There, `nft list ruleset` or `iptables-save` shows a rule "
-        f"that drops or rejects packets to {words.address}, or to its port {words.failure.connection.port}. Remove that "
-        f"rule on every node, or accept the addresses of {words.pool} before it."
+        f"that drops or rejects packets to {words.address}, or to its port {words.failure.connection.port}. "
+        f"Remove that rule on every node, or accept the addresses of {words.pool} before it."
     )
 
 
@@ -261,8 +268,8 @@ def _kube_proxy(words: _Words) -> str:
 def _no_local_pod(words: _Words) -> str:
     return (
         f"With externalTrafficPolicy Local, kube-proxy on {words.nodes} drops the connections if it believes that "
-        "no Pod runs on its node. The Service's healthCheckNodePort then shows `localEndpoints: 0` there. Set kube-proxy's "
-        "--hostname-override to the Node's name."
+        "no Pod runs on its node. The Service's healthCheckNodePort then shows `localEndpoints: 0` there. "
+        "Set kube-proxy's --hostname-override to the Node's name."
     )
 
 
@@ -294,9 +301,9 @@ def _wifi(words: _Words) -> str:
 def _spoofing_filter(words: _Words) -> str:
     return (
         f"A hypervisor or switch drops the packets of {words.address}, because that is not the address of "
-        f"{words.owners}. Then {words.capture} shows answers that never arrive here, or nothing. Allow the addresses of "
-        f"{words.pool} on the nodes' ports: in the IP filter of Proxmox, as allowed address pairs in OpenStack, or in "
-        f"a switch's {words.question} inspection."
+        f"{words.owners}. Then {words.capture} shows answers that never arrive here, or nothing. "
+        f"Allow the addresses of {words.pool} on the nodes' ports: in the IP filter of Proxmox, "
+        f"as allowed address pairs in OpenStack, or in a switch's {words.question} inspection."
     )
 
 
@@ -330,7 +337,7 @@ def _of_pool(remedy: Placement, words: _Words) -> str:
 
 
 def _outside_subnet(words: _Words) -> str:
-    subnets = few(str(each) for each in words.failure.subnets if not each.is_link_local)
+    subnets = few(str(subnet) for subnet in words.failure.subnets if not subnet.is_link_local)
     listed = f" ({subnets})" if subnets else ""
     return (
         f"{words.address} is in no subnet of the nodes{listed}, so nobody asks for it by {words.question} on their "
@@ -340,8 +347,9 @@ def _outside_subnet(words: _Words) -> str:
 
 def _bgp_on_link(words: _Words) -> str:
     return (
-        f"This machine looks for {words.address} on its own segment, but nobody answers {words.question} for an address that "
-        f"only BGP advertises. {_of_pool(Placement.BGP_INSIDE_SUBNET, words)}"
+        f"This machine looks for {words.address} on its own segment, "
+        f"but nobody answers {words.question} for an address that only BGP advertises. "
+        f"{_of_pool(Placement.BGP_INSIDE_SUBNET, words)}"
     )
 
 

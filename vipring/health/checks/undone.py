@@ -13,14 +13,17 @@ from vipring.health.wording.words import grouped
 
 _REMEDY: Final = "find that program in the objects' managedFields, and have it leave them alone"
 _REMEDIES: Final = {
-    L2_STATUS.name: "MetalLB deletes these objects whatever its class; ignore this while it runs, since no traffic is affected"
+    L2_STATUS.name: (
+        "MetalLB deletes these objects whatever its class; "
+        "ignore this while it runs, since no traffic is affected"
+    )
 }
 
 
 def check_undone_writes(snapshot: Snapshot) -> Iterator[Finding]:
     """Report each kind of object in which vipring's writes keep being undone. `check_environment` covers Services."""
-    writers = [(node, each.undone) for node, each in snapshot.heard().items()]
-    writers += [("", each.status.undone) for each in snapshot.reporters if each.status]
+    writers = [(node, status.undone) for node, status in snapshot.heard().items()]
+    writers += [("", reporter.status.undone) for reporter in snapshot.reporters if reporter.status]
     if (leader := snapshot.leader()) is not None:
         writers.append(("", leader.undone))
     keys = sorted({(kind, key) for _, undone in writers for kind in undone for key in undone[kind]})

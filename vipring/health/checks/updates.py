@@ -36,12 +36,16 @@ def check_updates(snapshot: Snapshot) -> Iterator[Finding]:
         if not daemon_set.max_unavailable or daemon_set.updated >= daemon_set.desired:
             continue
         speakers = [
-            each
-            for each in snapshot.speakers
-            if len(snapshot.daemon_sets) == 1 or (each.pod and _owns(daemon_set, each.pod.name))
+            speaker
+            for speaker in snapshot.speakers
+            if len(snapshot.daemon_sets) == 1 or (speaker.pod and _owns(daemon_set, speaker.pod.name))
         ]
         known = conditions(snapshot)
-        blocking = {each.node: why for each in speakers if (why := _blocks(snapshot, each, known[each.node]))}
+        blocking = {
+            speaker.node: why
+            for speaker in speakers
+            if (why := _blocks(snapshot, speaker, known[speaker.node]))
+        }
         blocking |= dict.fromkeys(_without_pod(snapshot, daemon_set), _NO_POD)
         # Count from `scheduled`, not `desired`: a node without a Pod is not updated, but runs no old speaker either.
         outdated = daemon_set.scheduled - daemon_set.updated
@@ -53,7 +57,8 @@ def check_updates(snapshot: Snapshot) -> Iterator[Finding]:
                 "UpdateStuck",
                 nodes,
                 f"the speakers' rolling update is stuck there, with {progress}, because {why}",
-                f"the update continues when the speaker on {few(nodes)} is ready; if the update is the cause, roll it back",
+                f"the update continues when the speaker on {few(nodes)} is ready; "
+                "if the update is the cause, roll it back",
             )
 
 
@@ -83,6 +88,6 @@ def _without_pod(snapshot: Snapshot, daemon_set: DaemonSetFacts) -> list[str]:
     """
     if not lacks_pods(snapshot, daemon_set) or is_creating_pods(snapshot, daemon_set):
         return []
-    running = {each.node for each in snapshot.speakers}
-    nodes = [each.name for each in snapshot.nodes if each.name not in running and not each.taint]
+    running = {speaker.node for speaker in snapshot.speakers}
+    nodes = [node.name for node in snapshot.nodes if node.name not in running and not node.taint]
     return nodes if len(nodes) == daemon_set.desired - daemon_set.scheduled else []

@@ -22,8 +22,8 @@ def as_brief(answer: SpeakerStatus, now: str = "") -> SpeakerStatus:
     Older speakers do not support `view`. Their responses keep an empty `view` field, and get `now` as their timestamp.
     """
     ring = answer.ring
-    members = tuple(each for each in ring.members if each.is_self or each.state != "alive")
-    alive = ring.alive if answer.view else sum(each.state == "alive" for each in ring.members)
+    members = tuple(member for member in ring.members if member.is_self or member.state != "alive")
+    alive = ring.alive if answer.view else sum(member.state == "alive" for member in ring.members)
     return replace(
         answer,
         ring=replace(ring, members=members, alive=alive),
@@ -52,12 +52,13 @@ def as_table(answer: SpeakerStatus) -> SpeakerStatus:
     node_sets: dict[tuple[str, ...], int] = {}
     for route in answer.routes:
         row = rows.get(route.address) or AddressStatus(route.address, route.services)
+        node_sets.setdefault(route.nodes, len(node_sets))
         rows[route.address] = replace(
             row,
             routed=True,
             nodes=route.nodes[:RANKED],
             node_count=len(route.nodes),
-            node_set=node_sets.setdefault(route.nodes, len(node_sets)),
+            node_set=node_sets[route.nodes],
         )
     return replace(
         answer,
@@ -86,4 +87,4 @@ def table_source(snapshot: Snapshot, last: str, failed: Container[str]) -> Speak
         well = (speaker.node not in missed, status.config.loaded, status.api.connected, status.ready)
         return speaker.node not in failed, *well, bool(status.view), status.ring.alive, speaker.node == last
 
-    return max((each for each in snapshot.speakers if each.node in heard), key=merit, default=None)
+    return max((speaker for speaker in snapshot.speakers if speaker.node in heard), key=merit, default=None)

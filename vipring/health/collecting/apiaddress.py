@@ -29,9 +29,9 @@ _HOST: Final = re.compile(
 
 
 async def api_hosts(client: ApiClient, control_plane: Collection[str]) -> dict[str, str]:
-    """Map each ConfigMap and Pod that the `control_plane` nodes need at boot to its API server host. Raises ClusterError.
+    """Map each ConfigMap and Pod that the `control_plane` nodes need at boot to its API server host.
 
-    The host is empty if it may come from a ConfigMap that the user may not read.
+    The host is empty if it may come from a ConfigMap that the user may not read. Raises ClusterError.
     """
     hosts = {}
     for name in ("kubeadm-config", "kube-proxy"):
@@ -73,12 +73,13 @@ async def _host_of(client: ApiClient, namespace: str, container: ConfiguredConta
             return variable.value
         data = await _data(client, namespace, source.name)
         return None if data is None else data.get(source.key, "")
-    for each in reversed(container.env_from):
-        if each.config_map_ref is None or not _VARIABLE.startswith(each.prefix):
+    for reference in reversed(container.env_from):
+        if reference.config_map_ref is None or not _VARIABLE.startswith(reference.prefix):
             continue
-        if (data := await _data(client, namespace, each.config_map_ref.name)) is None:
+        data = await _data(client, namespace, reference.config_map_ref.name)
+        if data is None:
             return None
-        if host := data.get(_VARIABLE.removeprefix(each.prefix)):
+        if host := data.get(_VARIABLE.removeprefix(reference.prefix)):
             return host
     return ""
 

@@ -136,7 +136,8 @@ class Collector:
         self._one_heard = anyio.Event()
         self._table: SpeakerStatus | None = None
         self._changed = False
-        self._asked = self._swept = -math.inf
+        self._asked = -math.inf
+        self._swept = -math.inf
         self._table_source = ""
         self._table_answered = ""
         self._no_table: set[str] = set()
@@ -170,14 +171,14 @@ class Collector:
         if self._first:
             progress("listing the Pods, Nodes and Services")
             await lists[0].wait()
-            await self._first_answers(lists, progress)
+            await self._collect_first_answers(lists, progress)
             self._first = bool(self._failure)
         else:
             with anyio.move_on_after(LATER_S):
                 await _all([*self._ask_pods(), *self._ask_table(), *self._ask_endpoints(), *self._compare()])
         return self._assembled()
 
-    async def _first_answers(self, lists: list[anyio.Event], progress: Progress) -> None:
+    async def _collect_first_answers(self, lists: list[anyio.Event], progress: Progress) -> None:
         if self._failure:
             return
         if is_large(len(self._speakers)):
@@ -193,7 +194,9 @@ class Collector:
             await _all(self._ask_endpoints())
         if (best := self._best()) is not None and best.node != self._table_source:
             await _all(self._ask_table())
-        if self._is_small() and any(each.status and not each.status.view for each in self._speakers.values()):
+        if self._is_small() and any(
+            speaker.status and not speaker.status.view for speaker in self._speakers.values()
+        ):
             await _all(self._ask_pods())
 
     async def _ask_many(self, progress: Progress) -> None:
@@ -208,8 +211,10 @@ class Collector:
             with anyio.move_on_after(_PROGRESS_S):
                 await waiting[-1].wait()
         progress("reading the addresses")
-        silences = [each.silence for kind in (self._speakers, self._replicas) for each in kind.values()]
-        relisted = [self._list("pods", self._list_pods, 0.0)] if any(silences) else []
+        silences = [process.silence for kind in (self._speakers, self._replicas) for process in kind.values()]
+        relisted = []
+        if any(silences):
+            relisted.append(self._list("pods", self._list_pods, 0.0))
         await _all([*self._ask_table(), *self._ask_endpoints(), *relisted])
 
     async def _ask_few(self) -> None:
@@ -232,11 +237,15 @@ class Collector:
             source=self.client.shown,
             namespace=self._where.namespace,
             failure=self._failure,
-            speakers=tuple(replace(each, late=self._is_open(name)) for name, each in self._speakers.items()),
+            speakers=tuple(
+                replace(speaker, late=self._is_open(name)) for name, speaker in self._speakers.items()
+            ),
             table=self._table,
             table_answered=self._table_answered,
-            controllers=tuple(each for each in self._replicas.values() if isinstance(each, Controller)),
-            reporters=tuple(each for each in self._replicas.values() if isinstance(each, Reporter)),
+            controllers=tuple(
+                replica for replica in self._replicas.values() if isinstance(replica, Controller)
+            ),
+            reporters=tuple(replica for replica in self._replicas.values() if isinstance(replica, Reporter)),
             nodes=self._nodes,
             services=self._services,
             services_listed=self._services_listed,
@@ -244,8 +253,8 @@ class Collector:
             endpoints=self._endpoints,
             endpoints_listed=self._endpoints_listed,
             daemon_sets=tuple(
-                objects.daemon_set_facts(each, self._start_failures.get(each.metadata.uid, ""))
-                for each in self._daemon_sets
+                objects.daemon_set_facts(daemon_set, self._start_failures.get(daemon_set.metadata.uid, ""))
+                for daemon_set in self._daemon_sets
             ),
             resources=self._resources,
             config_namespace=self._config_namespace,
@@ -307,9 +316,9 @@ class Collector:
             pod.name: replace(self._speakers.get(pod.name) or Speaker(), node=pod.node, pod=pod)
             for pod in current_pods(
                 objects.pod_facts(
-                    each, speaker=True, failed_mount=self._start_failures.get(each.metadata.uid, "")
+                    speaker, speaker=True, failed_mount=self._start_failures.get(speaker.metadata.uid, "")
                 )
-                for each in speakers
+                for speaker in speakers
             )
         }
         kinds: dict[type[Controller | Reporter], list[pods.RunningPod]] = {
@@ -319,12 +328,12 @@ class Collector:
         self._replicas = {
             pod.name: replace(self._replicas.get(pod.name) or kind(), pod=pod)
             for kind, found in kinds.items()
-            for pod in (objects.pod_facts(each, speaker=False) for each in found)
+            for pod in (objects.pod_facts(replica, speaker=False) for replica in found)
             if pod.phase not in {"Succeeded", "Failed"}
         }
         listed = {*self._speakers, *self._replicas}
         self._requests = {
-            name: each for name, each in self._requests.items() if name in listed or name[0] == "/"
+            name: request for name, request in self._requests.items() if name in listed or name[0] == "/"
         }
 
     async def _list_daemon_sets(self, speakers: list[pods.RunningPod]) -> list[Workload]:
@@ -337,9 +346,9 @@ class Collector:
         self._unread.pop("daemonsets", None)
         names = {pod.metadata.name.rpartition("-")[0] for pod in speakers}
         return [
-            each
-            for each in found
-            if each.metadata.name in names or each.metadata.labels.get("component") == "speaker"
+            daemon_set
+            for daemon_set in found
+            if daemon_set.metadata.name in names or daemon_set.metadata.labels.get("component") == "speaker"
         ]
 
     async def _list_nodes(self) -> None:
@@ -347,7 +356,7 @@ class Collector:
         self._place_nodes()
 
     def _place_nodes(self) -> None:
-        self._nodes = tuple(objects.node_facts(each, self._daemon_sets) for each in self._listed_nodes)
+        self._nodes = tuple(objects.node_facts(node, self._daemon_sets) for node in self._listed_nodes)
 
     async def _list_resources(self) -> None:
         await self._requests["/pods"].done.wait()
@@ -404,13 +413,15 @@ class Collector:
         return [self._list(_ENDPOINTS, partial(self._list_endpoints, down), kept_s)]
 
     async def _list_endpoints(self, down: set[str]) -> None:
-        self._down, began, found = down, _now(), list[PodSlice]()
+        self._down = down
+        began = _now()
+        found: list[PodSlice] = []
         try:
             found, _ = await self.client.list(Ref("EndpointSlice").path, PodSlice, limit=1000)
             await self._requests["/services"].done.wait()
         finally:
             # Replace the endpoints even if the list failed. Stale ones would keep reporting an error that is long over.
-            self._endpoints = objects.endpoint_facts(found, {each.key for each in self._services}, down)
+            self._endpoints = objects.endpoint_facts(found, {service.key for service in self._services}, down)
             self._endpoints_listed = began
 
     def _ask_pods(self) -> list[anyio.Event]:
@@ -419,25 +430,30 @@ class Collector:
         Return their events, except for Pods that did not respond last time.
         """
         waited = []
-        for name in self._due():
+        due = self._take_due()
+        for name in due:
             speaker = self._speakers[name]
             assert speaker.pod is not None, "it comes from the list of Pods"
             done = self._start(name, partial(self._ask_speaker, speaker.pod), 0.0)
-            waited += [] if speaker.silence else [done]
+            if not speaker.silence:
+                waited.append(done)
         for name, replica in self._replicas.items():
             if not _runs(replica.pod):
                 self._replicas[name] = type(replica)(pod=replica.pod)
             elif not self._is_open(name):
                 done = self._start(name, partial(self._ask_replica, replica), 0.0)
-                waited += [] if replica.silence else [done]
+                if not replica.silence:
+                    waited.append(done)
         return waited
 
-    def _due(self) -> list[str]:
-        """Return the speaker Pods to poll now: all after a change, and else the least recently polled."""
+    def _take_due(self) -> list[str]:
+        """Begin a round of polls, and return its speaker Pods: all after a change, else the least recently polled."""
         for name, speaker in self._speakers.items():
             if not _runs(speaker.pod):
                 self._speakers[name] = Speaker(node=speaker.node, pod=speaker.pod)
-        idle = [name for name, each in self._speakers.items() if _runs(each.pod) and not self._is_open(name)]
+        idle = [
+            name for name, speaker in self._speakers.items() if _runs(speaker.pod) and not self._is_open(name)
+        ]
         began = {name: self._requests[name].began if name in self._requests else -math.inf for name in idle}
         now = anyio.current_time()
         since_s = now - self._asked
@@ -502,7 +518,10 @@ class Collector:
     def _ask_table(self) -> list[anyio.Event]:
         """Start fetching the address table from the best speaker if it is due, and return the events to await."""
         chosen = self._best()
-        if chosen is None or self._is_open(name := f"/table/{chosen.node}"):
+        if chosen is None:
+            return []
+        name = f"/table/{chosen.node}"
+        if self._is_open(name):
             return []
         self._table_source = chosen.node
         return [self._start(name, partial(self._fetch_table, chosen), self._table_kept_s(name))]
@@ -528,7 +547,8 @@ class Collector:
             self._no_table.add(pod.node)
             self._unread["table"] = f"speaker {pod.name} on {pod.node}: {answer.why}"
         elif pod.node == self._table_source:
-            self._table, self._table_answered = as_table(answer), _now()
+            self._table = as_table(answer)
+            self._table_answered = _now()
             self._no_table.clear()
             self._unread.pop("table", None)
 
@@ -606,12 +626,16 @@ def answers(snapshot: Snapshot, where: Where) -> tuple[dict[str, SpeakerStatus],
 
     Both are keyed by node. Raises SourceError if no speaker responded.
     """
-    named = [each for each in snapshot.speakers if where.url or where.node in (None, each.node)]
-    heard = {each.node: each.status for each in named if each.status is not None}
+    named = [speaker for speaker in snapshot.speakers if where.url or where.node in (None, speaker.node)]
+    heard = {speaker.node: speaker.status for speaker in named if speaker.status is not None}
     if not heard:
-        why = next((f"{each.cause}; {each.remedy}" for each in check_access(snapshot)), "")
+        why = next((f"{finding.cause}; {finding.remedy}" for finding in check_access(snapshot)), "")
         silent = next(
-            (f"the speaker on {each.node} does not answer: {each.silence}" for each in named if each.silence),
+            (
+                f"the speaker on {speaker.node} does not answer: {speaker.silence}"
+                for speaker in named
+                if speaker.silence
+            ),
             "",
         )
         on = f" on node {where.node}" if where.node else ""
@@ -621,5 +645,7 @@ def answers(snapshot: Snapshot, where: Where) -> tuple[dict[str, SpeakerStatus],
             or silent
             or f"no running speaker{on} in namespace {where.namespace}"
         )
-    silent_ones = (each for each in named if each.status is None and each.pod and each.pod.scheduled)
-    return heard, {each.node: each.silence or "its Pod does not run" for each in silent_ones}
+    silent_ones = (
+        speaker for speaker in named if speaker.status is None and speaker.pod and speaker.pod.scheduled
+    )
+    return heard, {speaker.node: speaker.silence or "its Pod does not run" for speaker in silent_ones}

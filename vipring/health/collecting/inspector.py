@@ -55,28 +55,28 @@ async def inspect(
     """
     reader = _Reader(client, Inspection(before_install=before_install, planned_api_address=api_address))
     reads: Reads = {
-        STRICT_ARP: reader.kube_proxy,
-        BALANCERS: reader.balancers,
-        WEBHOOKS_CHECK: reader.webhooks,
+        STRICT_ARP: reader.read_kube_proxy,
+        BALANCERS: reader.read_balancers,
+        WEBHOOKS_CHECK: reader.read_webhooks,
     }
     if before_install:
-        reads["the version of Kubernetes"] = reader.version
+        reads["the version of Kubernetes"] = reader.read_version
     else:
         reader.seen = replace(reader.seen, cpu_limits=facts.cpu_limits(speakers))
-        reads["Services on a single node"] = reader.endpoint_slices
-        reads["Services behind an Ingress"] = reader.ingresses
+        reads["Services on a single node"] = reader.read_endpoint_slices
+        reads["Services behind an Ingress"] = reader.read_ingresses
         if speakers:
             source = snapshot.table.config.source if snapshot.table else "resources"
-            reads["kube-vip's address"] = partial(reader.kube_vip, speakers[0], source)
+            reads["kube-vip's address"] = partial(reader.read_kube_vip, speakers[0], source)
         if not snapshot.reporters:
-            reads["ingress controllers"] = reader.ingress_classes
+            reads["ingress controllers"] = reader.read_ingress_classes
     if api_address or (not before_install and api_address_row(snapshot) is not None):
-        servers = {each.name for each in snapshot.nodes if each.control_plane}
-        reads["who needs the API servers' address"] = partial(reader.api_hosts, servers)
-        reads["the API server's certificate"] = reader.certificate
-        reads["the distribution of Kubernetes"] = reader.distribution
+        servers = {node.name for node in snapshot.nodes if node.control_plane}
+        reads["who needs the API servers' address"] = partial(reader.read_api_hosts, servers)
+        reads["the API server's certificate"] = reader.read_certificate
+        reads["the distribution of Kubernetes"] = reader.read_distribution
     unchecked = await failures_of(reads)
-    services = {*(each.key for each in snapshot.services), *reader.seen.ingress_backends}
+    services = {*(service.key for service in snapshot.services), *reader.seen.ingress_backends}
     return replace(
         reader.seen,
         endpoint_nodes=facts.endpoint_nodes(reader.slices, services),
@@ -91,7 +91,7 @@ async def failures_of(
 ) -> dict[str, str]:
     """Run the API reads concurrently, and return the error message of each failed one by name."""
 
-    async def failure(name: str) -> str:
+    async def try_read(name: str) -> str:
         progress(f"reading {name}")
         try:
             with anyio.fail_after(wait_s):
@@ -102,7 +102,8 @@ async def failures_of(
             return f"no answer within {wait_s:g} s"
         return ""
 
-    return {name: why for name, why in (await side_by_side(failure, reads, AT_ONCE)).items() if why}
+    errors = await side_by_side(try_read, reads, AT_ONCE)
+    return {name: why for name, why in errors.items() if why}
 
 
 async def read_kube_proxy(client: ApiClient) -> KubeProxy | None:
@@ -131,33 +132,34 @@ class _Reader:
         self.deployments: list[Workload] = []
         self.daemon_sets: list[Workload] = []
 
-    async def version(self) -> None:
+    async def read_version(self) -> None:
         version = await self._client.get("/version", Tree)
         self.seen = replace(self.seen, obstacles=tuple(of_kubernetes(version)))
 
-    async def distribution(self) -> None:
+    async def read_distribution(self) -> None:
         version = await self._client.get("/version", Tree)
         self.seen = replace(self.seen, kubernetes_version=version.get("gitVersion", ""))
 
-    async def kube_proxy(self) -> None:
+    async def read_kube_proxy(self) -> None:
         found = await read_kube_proxy(self._client)
         self.seen = replace(self.seen, kube_proxy=found)
 
-    async def balancers(self) -> None:
+    async def read_balancers(self) -> None:
         self.daemon_sets, _ = await self._client.list(Ref("DaemonSet").path, Workload)
         self._add_balancers(*facts.balancers("DaemonSet", self.daemon_sets))
         self.deployments, _ = await self._client.list(Ref("Deployment").path, Workload)
         self._add_balancers(*facts.balancers("Deployment", self.deployments))
         for version in ("v2", "v2alpha1"):
             path = f"/apis/cilium.io/{version}/ciliumloadbalancerippools"
-            if page := await if_there(self._client.list(path, Tree)):
+            page = await if_there(self._client.list(path, Tree))
+            if page:
                 self._add_balancers(*facts.cilium_pools(page[0]))
                 return
 
     def _add_balancers(self, *found: Balancer) -> None:
         self.seen = replace(self.seen, balancers=(*self.seen.balancers, *found))
 
-    async def kube_vip(self, speaker: RunningPod, source: str) -> None:
+    async def read_kube_vip(self, speaker: RunningPod, source: str) -> None:
         """Record kube-vip's addresses that are inside a pool.
 
         All Pods of kube-system are listed, because kube-vip is often a static Pod without a workload or labels.
@@ -170,21 +172,21 @@ class _Reader:
     async def _pools(self, namespace: str, config_map: str, source: str) -> dict[str, Collection[Network]]:
         if source == "resources":
             pools = await listed(self._client, Ref(POOL.name, namespace), Resource)
-            return {each.metadata.name: tuple(networks_in(each)) for each in pools}
+            return {pool.metadata.name: tuple(networks_in(pool)) for pool in pools}
         found = await if_there(self._client.get(Ref("ConfigMap", namespace, config_map).path, ConfigMap))
         return {pool.name: pool.networks for pool in config_of(found).pools} if found else {}
 
-    async def api_hosts(self, control_plane: Collection[str]) -> None:
+    async def read_api_hosts(self, control_plane: Collection[str]) -> None:
         found = await apiaddress.api_hosts(self._client, control_plane)
         self.seen = replace(self.seen, api_hosts=found)
         resolved = await apiaddress.resolved_names(found.values())
         self.seen = replace(self.seen, resolved=resolved)
 
-    async def certificate(self) -> None:
+    async def read_certificate(self) -> None:
         found = await apiaddress.certified_addresses(self._client)
         self.seen = replace(self.seen, certified=found)
 
-    async def webhooks(self) -> None:
+    async def read_webhooks(self) -> None:
         configurations, _ = await self._client.list(Ref(WEBHOOKS).path, Tree)
         self._add_webhooks(*facts.validating_webhooks(configurations))
         crd = await if_there(self._client.get(Ref(CRD, "", f"{PEER.plural}.{GROUP}").path, Tree))
@@ -193,16 +195,18 @@ class _Reader:
     def _add_webhooks(self, *found: Webhook) -> None:
         self.seen = replace(self.seen, webhooks=(*self.seen.webhooks, *found))
 
-    async def ingress_classes(self) -> None:
+    async def read_ingress_classes(self) -> None:
         """Record the IngressClasses and GatewayClasses. A 403 is ignored, because they only lead to a suggestion."""
         for kind, path in _CLASSES:
-            if page := await if_allowed(if_there(self._client.list(path, Tree))):
-                found = (f"{kind} {each['metadata']['name']}" for each in page[0])
+            page = await if_allowed(if_there(self._client.list(path, Tree)))
+            if page:
+                found = (f"{kind} {tree['metadata']['name']}" for tree in page[0])
                 self.seen = replace(self.seen, ingress_classes=(*self.seen.ingress_classes, *found))
 
-    async def ingresses(self) -> None:
-        if page := await if_there(self._client.list(INGRESSES, Ingress)):
+    async def read_ingresses(self) -> None:
+        page = await if_there(self._client.list(INGRESSES, Ingress))
+        if page:
             self.seen = replace(self.seen, ingress_backends=facts.ingress_backends(page[0]))
 
-    async def endpoint_slices(self) -> None:
+    async def read_endpoint_slices(self) -> None:
         self.slices, _ = await self._client.list(Ref("EndpointSlice").path, EndpointSlice, limit=1000)

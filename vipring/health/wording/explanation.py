@@ -59,7 +59,10 @@ def why(reason: str) -> str:
 def _announcement(known: Announcement) -> str:
     """Describe in one sentence whether the owner announces an address, and if not, why."""
     if known.announcing is None:
-        return f"only the owner's speaker knows whether it announces, but it was not asked or did not answer (--node {known.owner})"
+        return (
+            "only the owner's speaker knows whether it announces, "
+            f"but it was not asked or did not answer (--node {known.owner})"
+        )
     if known.announcing:
         on = f"announcing on {', '.join(known.interfaces)}"
         if known.claim is None:
@@ -87,7 +90,10 @@ _WHY_ASKED: Final = {
     "fenced": "this node stalled, and another may have it by now",
     "holderSilent": "the member that held it does not answer for it any more",
     "linkNotProven": "nobody at all answers on its segment; is the link of this node cut?",
-    "linkDown": "the link to the segment of this address is down on this node, or is not among the `interfaces` of its L2Advertisement",
+    "linkDown": (
+        "the link to the segment of this address is down on this node, "
+        "or is not among the `interfaces` of its L2Advertisement"
+    ),
 }
 _WHY_HELD: Final = {
     "holderAnswers": "answers for it and has not let go",

@@ -61,7 +61,10 @@ def pod_remedy(namespace: str, pod: PodFacts | None) -> str:
     if pod.waiting == CREATING and pod.secret:
         return Advice(Start.CREATING, namespace=namespace, name=pod.secret).text
     if pod.phase != "Running":
-        return f"Start the kubelet of its node, or correct what the last Event in `kubectl describe pod -n {namespace} {pod.name}` names."
+        return (
+            "Start the kubelet of its node, "
+            f"or correct what the last Event in `kubectl describe pod -n {namespace} {pod.name}` names."
+        )
     return restart_remedy(namespace, pod)
 
 
@@ -96,7 +99,7 @@ def retirement(snapshot: Snapshot, nodes: Sequence[str]) -> str:
 
     Nothing tells a retired node from one that is only down, so the advice states its condition first.
     """
-    lost = [each.name for each in snapshot.nodes if each.name in nodes and each.ready == "Unknown"]
+    lost = [node.name for node in snapshot.nodes if node.name in nodes and node.ready == "Unknown"]
     if not lost:
         return ""
     who, name = (lost[0], lost[0]) if len(lost) == 1 else ("one of them", "NODE")

@@ -21,9 +21,9 @@ def spread_lines(spread: Mapping[str, Sequence[SpreadStatus]]) -> Iterator[str]:
     """Yield lines with the nodes' traffic shares for each address. Announcing nodes that agree share a line."""
     nodes: dict[tuple[str, str, str], list[str]] = {}
     for node, found in sorted(spread.items()):
-        for each in found:
-            for address, (interface, shares) in product(each.addresses, each.shares.items()):
-                if each.announced and shares:
+        for spreading in found:
+            for address, (interface, shares) in product(spreading.addresses, spreading.shares.items()):
+                if spreading.announced and shares:
                     nodes.setdefault((address, interface, shares_line(shares)), []).append(node)
     for (address, interface, line), names in nodes.items():
         yield f"{address}  spread by {few(names)} on {interface}: {line}"
@@ -39,9 +39,9 @@ def unknown_groups(status: SpeakerStatus | None, nodes: int) -> set[str]:
         return set()
     if not is_large(nodes or status.ring.alive + len(status.ring.missing)):
         return set()
-    own = {each.address for each in status.vips if each.owner == status.node}
-    own |= {each.address for each in status.routes if each.announcing}
-    return {each.address for each in (status.relay.addresses if status.relay else ())} - own
+    own = {vip.address for vip in status.vips if vip.owner == status.node}
+    own |= {route.address for route in status.routes if route.announcing}
+    return {entry.address for entry in (status.relay.addresses if status.relay else ())} - own
 
 
 def relay_lines(
@@ -61,11 +61,11 @@ def relay_lines(
 
 def state_line(relay: RelayStatus) -> str:
     """Describe the relay's state and its reason. If any relay feature is off, describe each feature instead."""
-    if all(each.on for each in relay.parts.values()):
+    if all(part.on for part in relay.parts.values()):
         return ": ".join(filter(None, (relay.state, relay.reason)))
     alike: dict[str, list[str]] = {}
-    for part, each in relay.parts.items():
-        alike.setdefault(part_line(each), []).append(_PARTS.get(part, part))
+    for part, state in relay.parts.items():
+        alike.setdefault(part_line(state), []).append(_PARTS.get(part, part))
     return "; ".join(f"{' and '.join(names)} {state}" for state, names in alike.items())
 
 
@@ -87,16 +87,19 @@ def resets_line(relay: RelayStatus) -> str:
 
 
 def _view(node: str, relay: RelayStatus, unknown: Container[str]) -> Iterator[str]:
-    if relay.state != "active" or not all(each.on for each in relay.parts.values()):
+    if relay.state != "active" or not all(part.on for part in relay.parts.values()):
         yield f"relay on {node}: {state_line(relay)}"
-    for each in relay.addresses:
-        for interface, members in each.groups.items() if each.address not in unknown else ():
-            detour = f", by way of {each.by_way_of[interface]}" if interface in each.by_way_of else ""
-            yield f"{each.address}  relay group on {node}'s {interface}{detour}: {', '.join(members)}"
-        if not each.groups and each.address not in unknown:
-            yield f"{each.address}  no relay group on {node}: the interface that announces it is not on a known segment of Nodes or clients"
-        for endpoint, where in each.avoided.items():
-            yield f"{each.address}  avoids the endpoint {endpoint}: its node {where} is down, or has just rebooted"
+    for entry in relay.addresses:
+        for interface, members in entry.groups.items() if entry.address not in unknown else ():
+            detour = f", by way of {entry.by_way_of[interface]}" if interface in entry.by_way_of else ""
+            yield f"{entry.address}  relay group on {node}'s {interface}{detour}: {', '.join(members)}"
+        if not entry.groups and entry.address not in unknown:
+            yield (
+                f"{entry.address}  no relay group on {node}: "
+                "the interface that announces it is not on a known segment of Nodes or clients"
+            )
+        for endpoint, where in entry.avoided.items():
+            yield f"{entry.address}  avoids the endpoint {endpoint}: its node {where} is down, or has just rebooted"
     for neighbour in relay.neighbours:
         if neighbour.state == "alive" and neighbour.interface:
             yield f"{node} does not relay to {neighbour.node} ({neighbour.address}): relayed probes get no answer"

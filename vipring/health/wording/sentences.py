@@ -54,14 +54,19 @@ def missing(diagnosis: ServiceDiagnosis, status: SpeakerStatus, namespace: str =
     no_config = no_pools
     if config.source != "resources":
         no_pools = "the configuration has no address-pools"
-        no_config = "no configuration: create ConfigMap `config` with address-pools, or an IPAddressPool, in the speakers' namespace"
+        no_config = (
+            "no configuration: create ConfigMap `config` with address-pools, "
+            "or an IPAddressPool, in the speakers' namespace"
+        )
     if config.error:
         no_pools = "no valid address pool"
         no_config = f"no valid configuration (refused: {config.error})"
     sentences = {
         "serviceNotFound": "no such Service (or the speaker has not seen it yet)",
         "notLoadBalancer": f"spec.type is {diagnosis.type or 'ClusterIP'}; only LoadBalancer Services get an address",
-        "otherLoadBalancerClass": "spec.loadBalancerClass differs from --lb-class, so the Service belongs to another load balancer",
+        "otherLoadBalancerClass": (
+            "spec.loadBalancerClass differs from --lb-class, so the Service belongs to another load balancer"
+        ),
         "noConfig": no_config,
         "noPools": no_pools,
         "noIPAllocated": f"no address in status.loadBalancer: the controller has given none (pools: {pools}); "

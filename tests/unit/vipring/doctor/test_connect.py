@@ -9,7 +9,8 @@ from vipring.doctor.connect import connect_all
 from vipring.health.inspection import Connection, NodeTrial
 
 pytestmark = pytest.mark.system
-OPEN, SHUT = "127.0.0.1", "127.0.0.2"
+OPEN = "127.0.0.1"
+SHUT = "127.0.0.2"
 
 
 def test_every_try_of_a_spread_address_and_of_its_nodes_is_counted():

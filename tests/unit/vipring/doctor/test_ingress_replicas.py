@@ -14,7 +14,8 @@ from vipring.kube.apitypes import Workload
 CLUSTER = snapshot()
 SERVED = CLUSTER.services[0].key
 NAMESPACE = SERVED.partition("/")[0]
-NAME, COMPONENT = "app.kubernetes.io/name", "app.kubernetes.io/component"
+NAME = "app.kubernetes.io/name"
+COMPONENT = "app.kubernetes.io/component"
 TRAEFIK = {NAME: "traefik", "app.kubernetes.io/instance": "web"}
 
 

@@ -7,8 +7,11 @@ from tests.unit.vipring.health.snapshots import ago
 from vipring.health.inspection import Inspection
 from vipring.health.snapshot import Comparison, ServiceFacts
 
-A, B, C = "198.19.1.1", "198.19.1.2", "198.19.1.3"
-WEB, MAIL = "shop/web", "shop/mail"
+A = "198.19.1.1"
+B = "198.19.1.2"
+C = "198.19.1.3"
+WEB = "shop/web"
+MAIL = "shop/mail"
 NO_TABLE = {"table": None}
 BY_URL = {"by_url": True, "speakers": lambda all_: all_[:1], "speakers * pod": None}
 

@@ -106,7 +106,8 @@ def test_a_conflict_is_reported_only_for_a_mac_address_that_was_seen():
 def test_a_conflict_says_if_the_owner_announces_all_the_same():
     both = owned(A, "n2", claim=claim("announcing", mac="02:00:00:00:00:01"))
     assert fields_of(check_addresses(cluster(both)), "cause") == [
-        "the machine with the MAC address 02:00:00:00:00:01 answers, and the cluster announces too (on n2), so clients can reach either"
+        "the machine with the MAC address 02:00:00:00:00:01 answers, "
+        "and the cluster announces too (on n2), so clients can reach either"
     ]
 
 

@@ -1,4 +1,7 @@
-"""`status` finds a controller whose Services are out of date, and addresses that two Services use or that nobody announces."""
+"""`status` finds a controller whose Services are out of date.
+
+It also finds addresses that two Services use, or that nobody announces.
+"""
 
 import itertools
 from ipaddress import ip_network
@@ -23,7 +26,9 @@ from vipring.health.subjects import about_services
 from vipring.kube.apitypes import DetailedService
 from vipring.kube.client import Where
 
-ANNOUNCED, OTHER, FREE = "198.19.1.0", "198.19.1.1", "198.19.1.99"
+ANNOUNCED = "198.19.1.0"
+OTHER = "198.19.1.1"
+FREE = "198.19.1.99"
 POOL = Pool("default", "layer2", (ip_network("198.19.1.0/24"),))
 GATEWAY = {"gateway.networking.k8s.io/gateway-name": "edge"}
 LOCAL = {"share": "x", "externalTrafficPolicy": "Local", "selector": {"app": "web"}}
@@ -124,7 +129,8 @@ def test_no_timing_of_two_changes_makes_a_difference(states):
 
 
 def test_without_a_difference_nothing_is_read_again():
-    lists, answers = iter([[SHOP]]), iter([inventory([SHOP])])
+    lists = iter([[SHOP]])
+    answers = iter([inventory([SHOP])])
     assert compared(lambda: next(lists), lambda: next(answers)).differences == ()
 
 

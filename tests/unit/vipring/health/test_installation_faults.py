@@ -60,7 +60,8 @@ def test_an_old_table_is_missed_only_if_a_request_failed_although_speakers_answe
 def test_a_controllers_first_error_by_kind_is_shown_although_its_nodes_speaker_is_silent():
     known = cluster(leader(api_errors={"services": "timeout", "leases": "forbidden"}), silent("n1"))
     assert fields_of(installation.check_api(known), "cause") == [
-        "the controller controller-n1 cannot read from the API server, so changes in the cluster do not take effect: leases: forbidden"
+        "the controller controller-n1 cannot read from the API server, "
+        "so changes in the cluster do not take effect: leases: forbidden"
     ]
 
 

@@ -7,7 +7,8 @@ from speaker.status import ApiStatus, Unready
 from tests.clusters import snapshot
 from tests.unit.vipring.health.snapshots import ALL, ago, each_of, findings, says, speaker, told
 
-OLD, NEW = "198.18.0.13", "198.18.0.99"
+OLD = "198.18.0.13"
+NEW = "198.18.0.99"
 
 
 def node(known, name, **fields):

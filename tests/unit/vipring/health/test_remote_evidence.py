@@ -102,7 +102,8 @@ def test_without_a_table_the_remedy_names_no_pool():
 
 
 def test_the_selector_excludes_only_nodes_that_are_known_not_to_hear_the_segment():
-    deaf, hearing = on("n4", "198.19.2.14/24"), on("n5", "198.19.2.15/24", heard=("198.19.1.11",))
+    deaf = on("n4", "198.19.2.14/24")
+    hearing = on("n5", "198.19.2.15/24", heard=("198.19.1.11",))
     unknown = status("n6", responder=ResponderStatus())
     assert remedy(deaf, hearing, unknown, nodes=6) == excluding("n3", "n4")
 

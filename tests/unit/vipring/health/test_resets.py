@@ -90,7 +90,8 @@ def test_the_finding_of_the_cause_names_this_consequence_too(report, kind, code)
     asked, unasked = (
         says(known, "n2", "n3", relay=relay(report, asked=each, ring=ring)) for each in (True, False)
     )
-    (found,), (before,) = findings(asked), findings(unasked)
+    (found,) = findings(asked)
+    (before,) = findings(unasked)
     assert (found.id, found.nodes) == (kind, ("n2", "n3"))
     assert found == replace(before, cause=f"{before.cause}; {NO_RESETS}")
     assert [each.resets for each in overview(asked).speakers] == ["", code, code]

@@ -37,7 +37,8 @@ def not_running(**pod):
         (
             {"waiting": "ContainerCreating", "secret": "lb-memberlist"},
             "ContainerCreating",
-            "The usual cause is a missing Secret, which the Pod's Events name. Create it with `kubectl create secret generic -n metallb-system lb-memberlist ",
+            "The usual cause is a missing Secret, which the Pod's Events name. "
+            "Create it with `kubectl create secret generic -n metallb-system lb-memberlist ",
         ),
         (
             {"waiting": "ContainerCreating"},

@@ -105,7 +105,12 @@ def test_a_pod_that_ends_between_the_first_list_and_its_question_is_known_to_end
 
 def test_a_death_is_reported_although_the_second_list_of_pods_fails(tmp_path) -> None:
     with served(cluster(dead=["n3"]), tmp_path) as api:
-        api.edit = lambda status: api.refused.update(pods=500) or status
+
+        def refuse_further_lists(status):
+            api.refused.update(pods=500)
+            return status
+
+        api.edit = refuse_further_lists
         known = collect(Where(kubeconfig=api.kubeconfig))
     assert [each.id for each in findings(known)] == ["NodeDown", "NotChecked"]
 
@@ -138,7 +143,8 @@ def test_speakers_of_an_earlier_version_confirm_their_addresses_in_a_small_clust
 def test_a_large_cluster_is_cut_with_trouble_first(tmp_path) -> None:
     with served(cluster(14, 40, routed=4), tmp_path) as api:
         api.edit = lambda status: replace(status, maintenance=status.node == "n9")
-        short, long = run(api, "status"), run(api, "status", "--all")
+        short = run(api, "status")
+        long = run(api, "status", "--all")
     assert (short.exit_code, long.exit_code) == (0, 0)
     lines = short.stdout.splitlines()
     assert lines[0] == "All is well: 40 of 40 addresses announced, 14 of 14 speakers ready."
@@ -151,7 +157,8 @@ def test_what_a_speaker_says_stays_text(tmp_path) -> None:
     text = "\x1b[2J[red]x\nerror Forged: y"
     with served(cluster(), tmp_path) as api:
         api.edit = lambda status: replace(status, version=text, api=ApiStatus(False, text))
-        shown, waited = run(api, "status"), run(api, "status", "--wait", "--timeout", "1.5")
+        shown = run(api, "status")
+        waited = run(api, "status", "--wait", "--timeout", "1.5")
     assert (shown.exit_code, waited.exit_code) == (1, 1)
     assert "gave up waiting after 1.5 s" in waited.stderr
     for output in (shown.stdout, waited.stdout + waited.stderr):
@@ -232,7 +239,8 @@ def test_a_healthy_cluster_shows_its_reporters_and_lists_no_endpoints(tmp_path) 
 
 def test_the_list_of_marked_pods_is_cut(tmp_path) -> None:
     with served(cluster(3, 14, dead=["n3"], reporters=["n1", "n3"]), tmp_path) as api:
-        short, long = run(api, "status").stdout, run(api, "status", "--all").stdout
+        short = run(api, "status").stdout
+        long = run(api, "status", "--all").stdout
     assert "and 4 more marked Pods (4 on n3); --all shows them" in short.splitlines()
     rows = [[line.split() for line in text.splitlines() if len(line.split()) == 2] for text in (short, long)]
     assert [sum(node == "n3" for _, node in each) for each in rows] == [10, 14]
@@ -278,7 +286,8 @@ def test_endpoints_that_may_not_be_listed_are_not_checked(tmp_path) -> None:
 
 def test_explain_takes_an_address(tmp_path) -> None:
     with served(cluster(), tmp_path) as api:
-        known, unknown = run(api, "explain", "198.19.1.2"), run(api, "explain", "198.19.1.99")
+        known = run(api, "explain", "198.19.1.2")
+        unknown = run(api, "explain", "198.19.1.99")
     assert "198.19.1.2 belongs to team-2/web-2" in known.stderr
     assert unknown.exit_code == 1
     assert "no Service has 198.19.1.99" in unknown.stderr

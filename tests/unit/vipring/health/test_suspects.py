@@ -4,6 +4,7 @@ Each case gives the endings of the connections, as kube-proxy, a firewall or a r
 """
 
 import textwrap
+from typing import NamedTuple
 
 import pytest
 from msgspec.structs import replace
@@ -16,10 +17,13 @@ from vipring.health.checks.datapath import wanted_connections
 from vipring.health.checks.suspectremedies import REMEDIES
 from vipring.health.checks.suspects import Suspect
 from vipring.health.inspection import Inspection, KubeProxy, Target
+from vipring.health.snapshot import Snapshot
 
-CLIENT, GATEWAY = "198.18.0.2", "198.18.0.254"
+CLIENT = "198.18.0.2"
+GATEWAY = "198.18.0.254"
 PEER = ROUTER.partition(":")[0]
-LAYER2, BGP = snapshot(3, 1), snapshot(3, 1, routed=1)
+LAYER2 = snapshot(3, 1)
+BGP = snapshot(3, 1, routed=1)
 (ADDRESS,) = LAYER2.services[0].addresses
 PODS = Target(pod="web-0-a", port=80, declared=((80, "http"),), policies=())
 DENIED = replace(PODS, policies=("deny",))
@@ -52,43 +56,176 @@ def unreachable(sender):
     return {"outcome": "unreachable", "reported_by": sender, **NODE_PORTS_WORK}
 
 
+class Case(NamedTuple):
+    """How the connections end in a cluster, the object of the finding, and words of its likeliest cause."""
+
+    cluster: Snapshot
+    ending: dict
+    blamed: str
+    words: list[str]
+
+
 CASES = {
-    # The cluster, the ending, the object of the finding, and words of its likeliest cause.
-    "firewall": (LAYER2, {}, "node n3", ["firewall of n3", "forward chain", "TCP port 80"]),
-    "firewall of the owner": (LAYER2, {"failing": ()}, "node n3", ["firewall of n3"]),
-    "firewall of a Pod's node": (LAYER2, NODE_PORTS_WORK | {"failing": ("n2",)}, "node n2", ["firewall of n2"]),
-    "firewall that rejects": (LAYER2, REFUSED | {"reported_by": ADDRESS}, "node n3", ["firewall of n3"]),
-    "firewall that prohibits": (LAYER2, {"outcome": "unreachable", "reason": "prohibited", "reported_by": ADDRESS, "node_outcome": "unreachable"}, "node n3", ["firewall of n3"]),
-    "firewall behind BGP": (BGP, {}, "nodes n1, n2, n3", ["firewall of n1, n2, n3"]),
-    "firewall of one next hop": (BGP, NODE_PORTS_WORK | {"failing": ("n2",)}, "node n2", ["firewall of n2"]),
-    "client behind a firewall": (LAYER2, {"source": "198.19.200.9"}, "pool default", ["before the nodes", "tcpdump"]),
-    "router's policy": (BGP, unreachable(PEER), f"router {PEER}", ["no bgp ebgp-requires-policy"]),
-    "router's policy and a default route": (BGP, NODE_PORTS_WORK, "pool default", ["no bgp ebgp-requires-policy"]),
-    "router's policy, seen from another subnet": (BGP, unreachable("198.19.200.1") | {"source": "198.19.200.9"}, "pool default", [f"router {PEER} filters"]),
-    "no route to the BGP router": (BGP, unreachable(GATEWAY), "pool default", [f"{GATEWAY} has no route", f"through the BGP router {PEER}"]),
-    "no route at all": (BGP, {"outcome": "noRoute", "node_outcome": None}, "this machine", [f"BGP router {PEER}"]),
-    "pool outside the subnet": (OUTSIDE, unreachable(GATEWAY), "node n3 or the way to it", ["no subnet of the nodes (198.18.0.0/16)"]),
-    "pool outside the subnet, and a default route": (OUTSIDE, NODE_PORTS_WORK, "node n3 or the way to it", ["no subnet of the nodes"]),
-    "targetPort": (with_target_port(8080), REFUSED | {"target": replace(PODS, port=8080)}, "Service team-0/web-0", ["is 8080", "only 80 (http)", "targetPort of port 80 to 80"]),
-    "targetPort behind a policy": (with_target_port(8080), {"target": replace(DENIED, port=8080)}, "Service team-0/web-0", ["is 8080"]),
-    "targetPort's name": (with_target_port("web"), REFUSED | {"reported_by": "198.18.0.13", "target": replace(PODS, port=0)}, "Service team-0/web-0", ["the name web", "80 (http)"]),
-    "undeclared port behind a firewall": (with_target_port(8080), {"target": replace(PODS, port=8080)}, "node n3", ["TCP port 8080"]),
-    "application on localhost": (LAYER2, REFUSED, "Service team-0/web-0", ["127.0.0.1", "port-forward -n team-0 web-0-a 8000:80"]),
-    "NetworkPolicy": (LAYER2, {"target": DENIED}, "Service team-0/web-0", ["NetworkPolicy team-0/deny", '{"app": "web"}', "{port: 80}"]),
-    "NetworkPolicy that rejects": (LAYER2, REFUSED | {"reported_by": ADDRESS, "target": DENIED}, "Service team-0/web-0", ["NetworkPolicy team-0/deny"]),
-    "NetworkPolicy that expects the client's address": (LAYER2, {"target": LAN_ONLY}, "Service team-0/web-0", ["only 198.18.0.0/24", "a node's address"]),
-    "NetworkPolicy that admits the nodes": (BGP, NODE_PORTS_WORK | {"target": LAN_ONLY}, "pool default", ["no bgp ebgp-requires-policy"]),
-    "NetworkPolicy for only some Pods": (LAYER2, {"target": replace(DENIED, partly_isolated=True)}, "Service team-0/web-0", ["to spec.ingress of one of these policies"]),
-    "NetworkPolicy that sees the client's address": (LOCAL, {"target": LAN_ONLY}, "node n3", ["firewall of n3"]),
-    "NetworkPolicy for everybody": (LAYER2, {"target": replace(DENIED, admitted=("0.0.0.0/0",))}, "node n3", ["firewall of n3"]),
-    "application without IPv6": (LAYER2, {"address": "2001:2::1", "outcome": "refused", **NODE_PORTS_WORK}, "node n3 or the way to it", ["listen on [::]"]),
-    "firewall for IPv6, without an IPv4 NodePort": (LAYER2, {"address": "2001:2::1", "node_outcome": "refused"}, "node n3", ["firewall of n3"]),
-    "hypervisor": (LAYER2, NO_ARP, "node n3 or the way to it", ["hypervisor"]),
-    "Wi-Fi": (edited(LAYER2, {"speakers node=n3 status vips * interfaces": ("wlan0",)}), NO_ARP, "node n3 or the way to it", ["ip link set wlan0 promisc on"]),
-    "source ranges": (with_ranges("198.19.9.0/24"), NODE_PORTS_WORK, "connections to team-0/web-0", [f"add {CLIENT}/32"]),
-    "source ranges and a firewall": (with_ranges("198.18.0.0/24"), {}, "connections to team-0/web-0", ["firewall of n3"]),
-    "source ranges and NAT": (with_ranges("198.19.200.0/24"), NODE_PORTS_WORK | {"source": "198.19.200.9"}, "connections to team-0/web-0", ["translates"]),
-}  # a table  # fmt: skip
+    "firewall": Case(LAYER2, {}, blamed="node n3", words=["firewall of n3", "forward chain", "TCP port 80"]),
+    "firewall of the owner": Case(LAYER2, {"failing": ()}, blamed="node n3", words=["firewall of n3"]),
+    "firewall of a Pod's node": Case(
+        LAYER2, NODE_PORTS_WORK | {"failing": ("n2",)}, blamed="node n2", words=["firewall of n2"]
+    ),
+    "firewall that rejects": Case(
+        LAYER2, REFUSED | {"reported_by": ADDRESS}, blamed="node n3", words=["firewall of n3"]
+    ),
+    "firewall that prohibits": Case(
+        LAYER2,
+        {
+            "outcome": "unreachable",
+            "reason": "prohibited",
+            "reported_by": ADDRESS,
+            "node_outcome": "unreachable",
+        },
+        blamed="node n3",
+        words=["firewall of n3"],
+    ),
+    "firewall behind BGP": Case(BGP, {}, blamed="nodes n1, n2, n3", words=["firewall of n1, n2, n3"]),
+    "firewall of one next hop": Case(
+        BGP, NODE_PORTS_WORK | {"failing": ("n2",)}, blamed="node n2", words=["firewall of n2"]
+    ),
+    "client behind a firewall": Case(
+        LAYER2, {"source": "198.19.200.9"}, blamed="pool default", words=["before the nodes", "tcpdump"]
+    ),
+    "router's policy": Case(
+        BGP, unreachable(PEER), blamed=f"router {PEER}", words=["no bgp ebgp-requires-policy"]
+    ),
+    "router's policy and a default route": Case(
+        BGP, NODE_PORTS_WORK, blamed="pool default", words=["no bgp ebgp-requires-policy"]
+    ),
+    "router's policy, seen from another subnet": Case(
+        BGP,
+        unreachable("198.19.200.1") | {"source": "198.19.200.9"},
+        blamed="pool default",
+        words=[f"router {PEER} filters"],
+    ),
+    "no route to the BGP router": Case(
+        BGP,
+        unreachable(GATEWAY),
+        blamed="pool default",
+        words=[f"{GATEWAY} has no route", f"through the BGP router {PEER}"],
+    ),
+    "no route at all": Case(
+        BGP, {"outcome": "noRoute", "node_outcome": None}, blamed="this machine", words=[f"BGP router {PEER}"]
+    ),
+    "pool outside the subnet": Case(
+        OUTSIDE,
+        unreachable(GATEWAY),
+        blamed="node n3 or the way to it",
+        words=["no subnet of the nodes (198.18.0.0/16)"],
+    ),
+    "pool outside the subnet, and a default route": Case(
+        OUTSIDE, NODE_PORTS_WORK, blamed="node n3 or the way to it", words=["no subnet of the nodes"]
+    ),
+    "targetPort": Case(
+        with_target_port(8080),
+        REFUSED | {"target": replace(PODS, port=8080)},
+        blamed="Service team-0/web-0",
+        words=["is 8080", "only 80 (http)", "targetPort of port 80 to 80"],
+    ),
+    "targetPort behind a policy": Case(
+        with_target_port(8080),
+        {"target": replace(DENIED, port=8080)},
+        blamed="Service team-0/web-0",
+        words=["is 8080"],
+    ),
+    "targetPort's name": Case(
+        with_target_port("web"),
+        REFUSED | {"reported_by": "198.18.0.13", "target": replace(PODS, port=0)},
+        blamed="Service team-0/web-0",
+        words=["the name web", "80 (http)"],
+    ),
+    "undeclared port behind a firewall": Case(
+        with_target_port(8080),
+        {"target": replace(PODS, port=8080)},
+        blamed="node n3",
+        words=["TCP port 8080"],
+    ),
+    "application on localhost": Case(
+        LAYER2,
+        REFUSED,
+        blamed="Service team-0/web-0",
+        words=["127.0.0.1", "port-forward -n team-0 web-0-a 8000:80"],
+    ),
+    "NetworkPolicy": Case(
+        LAYER2,
+        {"target": DENIED},
+        blamed="Service team-0/web-0",
+        words=["NetworkPolicy team-0/deny", '{"app": "web"}', "{port: 80}"],
+    ),
+    "NetworkPolicy that rejects": Case(
+        LAYER2,
+        REFUSED | {"reported_by": ADDRESS, "target": DENIED},
+        blamed="Service team-0/web-0",
+        words=["NetworkPolicy team-0/deny"],
+    ),
+    "NetworkPolicy that expects the client's address": Case(
+        LAYER2,
+        {"target": LAN_ONLY},
+        blamed="Service team-0/web-0",
+        words=["only 198.18.0.0/24", "a node's address"],
+    ),
+    "NetworkPolicy that admits the nodes": Case(
+        BGP,
+        NODE_PORTS_WORK | {"target": LAN_ONLY},
+        blamed="pool default",
+        words=["no bgp ebgp-requires-policy"],
+    ),
+    "NetworkPolicy for only some Pods": Case(
+        LAYER2,
+        {"target": replace(DENIED, partly_isolated=True)},
+        blamed="Service team-0/web-0",
+        words=["to spec.ingress of one of these policies"],
+    ),
+    "NetworkPolicy that sees the client's address": Case(
+        LOCAL, {"target": LAN_ONLY}, blamed="node n3", words=["firewall of n3"]
+    ),
+    "NetworkPolicy for everybody": Case(
+        LAYER2,
+        {"target": replace(DENIED, admitted=("0.0.0.0/0",))},
+        blamed="node n3",
+        words=["firewall of n3"],
+    ),
+    "application without IPv6": Case(
+        LAYER2,
+        {"address": "2001:2::1", "outcome": "refused", **NODE_PORTS_WORK},
+        blamed="node n3 or the way to it",
+        words=["listen on [::]"],
+    ),
+    "firewall for IPv6, without an IPv4 NodePort": Case(
+        LAYER2,
+        {"address": "2001:2::1", "node_outcome": "refused"},
+        blamed="node n3",
+        words=["firewall of n3"],
+    ),
+    "hypervisor": Case(LAYER2, NO_ARP, blamed="node n3 or the way to it", words=["hypervisor"]),
+    "Wi-Fi": Case(
+        edited(LAYER2, {"speakers node=n3 status vips * interfaces": ("wlan0",)}),
+        NO_ARP,
+        blamed="node n3 or the way to it",
+        words=["ip link set wlan0 promisc on"],
+    ),
+    "source ranges": Case(
+        with_ranges("198.19.9.0/24"),
+        NODE_PORTS_WORK,
+        blamed="connections to team-0/web-0",
+        words=[f"add {CLIENT}/32"],
+    ),
+    "source ranges and a firewall": Case(
+        with_ranges("198.18.0.0/24"), {}, blamed="connections to team-0/web-0", words=["firewall of n3"]
+    ),
+    "source ranges and NAT": Case(
+        with_ranges("198.19.200.0/24"),
+        NODE_PORTS_WORK | {"source": "198.19.200.9"},
+        blamed="connections to team-0/web-0",
+        words=["translates"],
+    ),
+}
 
 
 def finding_of(known):

@@ -1,4 +1,7 @@
-"""Findings on the speakers' DaemonSets, the controllers and the reporters, if there are several or they are incomplete."""
+"""Findings on the speakers' DaemonSets, the controllers and the reporters.
+
+These cases have several of each, or incomplete data.
+"""
 
 import pytest
 

@@ -19,7 +19,10 @@ from vipring.kube.apitypes import PodSlice
 from vipring.kube.scheduling import Placement
 
 _OTHER_NODES: Final = 8
-"""How many alternative nodes are recorded for a Pod: three for its replicas, and five that may be the control plane's."""
+"""How many alternative nodes are recorded for a Pod.
+
+Three are for its replicas, and five more allow for nodes that may be the control plane's.
+"""
 
 
 class Backends:
@@ -30,9 +33,9 @@ class Backends:
         self.owners: dict[str, Owner] = {}
         self._listed = listed
         self._nodes = listed.node_addresses()
-        self._services = {each[0].metadata.key: each for each in listed.services}
+        self._services = {pair[0].metadata.key: pair for pair in listed.services}
         self._pods = {
-            each[0].metadata.key: each for each in listed.pods if listed.has("Nodes", "Deployments")
+            pair[0].metadata.key: pair for pair in listed.pods if listed.has("Nodes", "Deployments")
         }
         self._owners = Owners(listed)
         self._slices: dict[str | None, list[PodSlice]] = {}
@@ -53,7 +56,7 @@ class Backends:
                 and key not in self.found
                 and self._services[key][0].spec.type != "ExternalName"
             ):
-                self.found[key] = self._backend(key)
+                self._add_backend(key)
                 self.add(*self.found[key].configured_by)
 
     def possible_nodes(self, key: str) -> list[str]:
@@ -62,41 +65,42 @@ class Backends:
         others = (node for pod in pods if pod.owner for node in self.owners[pod.owner].other_nodes)
         return sorted({*others, *(pod.node for pod in pods)} - {""})
 
-    def _backend(self, key: str) -> Backend:
+    def _add_backend(self, key: str) -> None:
         service, reported = self._services[key]
         pieces = self._slices.get(key, ())
         ready = [
-            (each, piece)
+            (endpoint, piece)
             for piece in pieces
-            for each in piece.endpoints or ()
-            if each.conditions.ready is not False
+            for endpoint in piece.endpoints or ()
+            if endpoint.conditions.ready is not False
         ]
         places: dict[tuple[str, str, bool], set[str]] = {}
-        for each, piece in ready:
-            node = each.node_name or self._nodes.get("".join(each.addresses[:1]), "")
-            pod = f"{service.metadata.namespace}/{each.target_ref.name}" if each.target_ref else ""
-            served = places.setdefault((node, pod, not each.node_name), set())
+        for entry, piece in ready:
+            node = entry.node_name or self._nodes.get("".join(entry.addresses[:1]), "")
+            pod = f"{service.metadata.namespace}/{entry.target_ref.name}" if entry.target_ref else ""
+            served = places.setdefault((node, pod, not entry.node_name), set())
             served.update(port.name or "" for port in piece.ports or ())
         ports = set[str]().union(*places.values())
-        endpoints = tuple(
-            replace(self._endpoint(node, pod), unnamed=unnamed, lacks=tuple(sorted(ports - served)))
-            for (node, pod, unnamed), served in places.items()
-        )
-        product = next((self.owners[each.owner].ingress for each in endpoints if each.owner), "")
+        endpoints = []
+        for (node, pod, unnamed), served in places.items():
+            endpoint = self._add_endpoint(node, pod)
+            endpoints.append(replace(endpoint, unnamed=unnamed, lacks=tuple(sorted(ports - served))))
+        product = next((self.owners[endpoint.owner].ingress for endpoint in endpoints if endpoint.owner), "")
         special = objects.Service.of(reported)
         others = self._services.items() if product == ENVOY else ()
-        return Backend(
-            endpoints=endpoints,
+        self.found[key] = Backend(
+            endpoints=tuple(endpoints),
             publishes_unready=special is not None and special.publishes_unready,
             sticky=special is not None and special.sticky,
-            zoned=any(each.hints for each, _ in ready),
+            zoned=any(endpoint.hints for endpoint, _ in ready),
             ingress=product,
             configured_by=tuple(
-                name for name, (each, _) in others if ingress_product(each.spec.selector) == ENVOY_GATEWAY
+                name for name, (other, _) in others if ingress_product(other.spec.selector) == ENVOY_GATEWAY
             ),
         )
 
-    def _endpoint(self, node: str, key: str) -> Endpoint:
+    def _add_endpoint(self, node: str, key: str) -> Endpoint:
+        """Add the workload of the Pod `key` to `owners`, and describe the Pod as an endpoint."""
         if key not in self._pods:
             return Endpoint(node=node)
         placed, reported = self._pods[key]
@@ -106,10 +110,15 @@ class Backends:
         movable = owner.kind in {"Deployment", "ReplicaSet"} and not (template and template.node_name)
         others = self._other_nodes(placed.spec, node) if movable else ()
         owner = replace(owner, other_nodes=others)
-        self.owners[name := f"{owner.kind} {owner.namespace}/{owner.name}"] = owner
+        name = f"{owner.kind} {owner.namespace}/{owner.name}"
+        self.owners[name] = owner
         spared = Selection(self._view, node, ()).spared(pod) if self._view.memberships(pod) else "oversized"
         containers = template.containers if template else ()
-        probes = (one for each in containers for one in (each.startup_probe, each.readiness_probe))
+        probes = (
+            probe
+            for container in containers
+            for probe in (container.startup_probe, container.readiness_probe)
+        )
         toleration = eviction(placed.spec)
         return Endpoint(
             node=node,
@@ -119,15 +128,15 @@ class Backends:
             volume=_has_volume(pod, reported),
             eviction_s=toleration.toleration_seconds if toleration else 0,
             pinned=not others,
-            delay_s=max((each.initial_delay_seconds for each in probes), default=0),
+            delay_s=max((probe.initial_delay_seconds for probe in probes), default=0),
         )
 
     def _other_nodes(self, pod: Placement, node: str) -> tuple[str, ...]:
-        others = (each for each in self._listed.nodes if each.metadata.name != node)
+        others = (other for other in self._listed.nodes if other.metadata.name != node)
         fitting = (
-            each.metadata.name
-            for each in others
-            if not each.spec.unschedulable and pod.selects(each) and not pod.obstacles(each)
+            other.metadata.name
+            for other in others
+            if not other.spec.unschedulable and pod.selects(other) and not pod.obstacles(other)
         )
         return tuple(islice(fitting, _OTHER_NODES))
 

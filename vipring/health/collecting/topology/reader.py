@@ -60,8 +60,8 @@ async def _paths(client: ApiClient, group: str, kind: str) -> list[str]:
     API discovery needs no permission. A list without permission would get a 403 even if the CRD is not installed.
     """
     found = await if_there(client.get(f"/apis/{group}", _Group))
-    versions = (each.get("version") for each in (found.preferred_version, *found.versions)) if found else ()
-    return [f"/apis/{group}/{each}/{kind.lower()}" for each in dict.fromkeys(versions) if each]
+    versions = (entry.get("version") for entry in (found.preferred_version, *found.versions)) if found else ()
+    return [f"/apis/{group}/{version}/{kind.lower()}" for version in dict.fromkeys(versions) if version]
 
 
 async def _read_custom(
@@ -73,7 +73,8 @@ async def _read_custom(
     """
     for group in groups:
         for path in await _paths(client, group, kind):
-            if found := await if_there(client.list(path, model, limit=_PAGE)):
+            found = await if_there(client.list(path, model, limit=_PAGE))
+            if found:
                 into += found[0]
                 break
 
@@ -92,7 +93,8 @@ async def _find_other_routes(client: ApiClient, into: set[str]) -> None:
 
 async def _read_autoscalers(client: ApiClient, found: Listed) -> None:
     """List the autoscalers if that is allowed. Without them, the forecast's steps merely lack their commands."""
-    if answer := await if_allowed(if_there(client.list(_AUTOSCALERS, Autoscaler, limit=_PAGE))):
+    answer = await if_allowed(if_there(client.list(_AUTOSCALERS, Autoscaler, limit=_PAGE)))
+    if answer:
         found.autoscalers = answer[0]
 
 
@@ -104,53 +106,53 @@ async def read_topology(client: ApiClient, speakers: Sequence[RunningPod]) -> To
     """Read the topology of the installation with these speakers. Errors go into its `unread`, and are not raised."""
     found = Listed(speakers=list(speakers))
 
-    async def plain(into: list[A], path: str, model: type[A]) -> None:
-        if answer := await if_there(client.list(path, model, limit=_PAGE)):
+    async def read_plain(into: list[A], path: str, model: type[A]) -> None:
+        answer = await if_there(client.list(path, model, limit=_PAGE))
+        if answer:
             into += answer[0]
 
-    async def twice(into: list[tuple[A, B]], kind: str, ours: type[A], reporters: type[B]) -> None:
+    async def read_twice(into: list[tuple[A, B]], kind: str, ours: type[A], reporters: type[B]) -> None:
         def read(raw: msgspec.Raw) -> tuple[A, B]:
             return msgspec.json.decode(raw, type=ours), msgspec.json.decode(raw, type=reporters)
 
         into += (await client.list(Ref(kind).path, tuple[A, B], limit=_PAGE, read=read))[0]
 
-    async def routes() -> None:
+    async def read_routes() -> None:
         await _read_custom(client, found.gateways, [_GATEWAY_API], "Gateways", Gateway)
         await _read_custom(client, found.routes, [_GATEWAY_API], "HTTPRoutes", HttpRoute)
 
-    async def configuration(namespace: str, name: str) -> None:
+    async def read_configuration(namespace: str, name: str) -> None:
         found.config_map = await if_there(client.get(Ref("ConfigMap", namespace, name).path, ConfigMap))
         for kind in CONFIGURING:
-            found.resources += [
-                (kind, each) for each in await listed(client, Ref(kind.name, namespace), Resource)
-            ]
+            resources = await listed(client, Ref(kind.name, namespace), Resource)
+            found.resources += [(kind, resource) for resource in resources]
 
-    async def version() -> None:
+    async def read_version() -> None:
         found.version = await client.get("/version", Tree)
 
-    async def kube_proxy() -> None:
+    async def read_proxy() -> None:
         found.kube_proxy = await read_kube_proxy(client)
 
     reads: Reads = {
-        "Pods": partial(twice, found.pods, "Pod", PlacedPod, wire.Pod),
-        "Services": partial(twice, found.services, "Service", DetailedService, wire.Service),
-        "EndpointSlices": partial(twice, found.slices, "EndpointSlice", PodSlice, wire.Slice),
-        "Nodes": partial(plain, found.nodes, Ref("Node").path, PlacedNode),
-        "Deployments": partial(plain, found.deployments, Ref("Deployment").path, Workload),
-        "DaemonSets": partial(plain, found.daemon_sets, Ref("DaemonSet").path, Workload),
+        "Pods": partial(read_twice, found.pods, "Pod", PlacedPod, wire.Pod),
+        "Services": partial(read_twice, found.services, "Service", DetailedService, wire.Service),
+        "EndpointSlices": partial(read_twice, found.slices, "EndpointSlice", PodSlice, wire.Slice),
+        "Nodes": partial(read_plain, found.nodes, Ref("Node").path, PlacedNode),
+        "Deployments": partial(read_plain, found.deployments, Ref("Deployment").path, Workload),
+        "DaemonSets": partial(read_plain, found.daemon_sets, Ref("DaemonSet").path, Workload),
         "autoscalers": partial(_read_autoscalers, client, found),
-        "Ingresses": partial(plain, found.ingresses, INGRESSES, Ingress),
-        "HTTPRoutes": routes,
+        "Ingresses": partial(read_plain, found.ingresses, INGRESSES, Ingress),
+        "HTTPRoutes": read_routes,
         "other routes": partial(_find_other_routes, client, found.other_routes),
-        "version": version,
+        "version": read_version,
     }
     for kind in TRAEFIK_KINDS:
         into = found.traefik.setdefault(kind, [])
         reads[kind] = partial(_read_custom, client, into, _TRAEFIK, kind, TraefikObject)
     if speakers:
-        reads["configuration"] = partial(configuration, *speakers[0].config_map)
-    if any(each.runs_metallb for each in speakers):
-        reads["kube-proxy"] = kube_proxy
+        reads["configuration"] = partial(read_configuration, *speakers[0].config_map)
+    if any(speaker.runs_metallb for speaker in speakers):
+        reads["kube-proxy"] = read_proxy
     failures = await failures_of(reads)
     # Only Cilium's Pods tell in which namespace its settings are.
     if "kube-proxy" in reads and (namespace := found.programs().get(CILIUM)):

@@ -37,7 +37,7 @@ def sites(listed: Listed, controllers: Mapping[str, str]) -> tuple[Site, ...]:
     for name, addresses, passed in (*standard, *own):
         before, behind = found.setdefault(name, (set(), Passed()))
         entrances: Collection[str] = traefiks if addresses is None else names.entrances(addresses)
-        if addresses is not None and not entrances and all(each in nodes for each in addresses):
+        if addresses is not None and not entrances and all(address in nodes for address in addresses):
             entrances = controllers
         before.update(entrances)
         if not traefiks.isdisjoint(entrances):
@@ -82,33 +82,40 @@ class _Names:
     """Finds Services by their addresses and DNS names."""
 
     def __init__(self, listed: Listed) -> None:
-        self._services = {each.metadata.key: each for each, _ in listed.services}
-        self._cluster_ips = {ip: key for key, each in self._services.items() for ip in each.spec.cluster_ips}
+        self._services = {service.metadata.key: service for service, _ in listed.services}
+        self._cluster_ips = {
+            ip: key for key, service in self._services.items() for ip in service.spec.cluster_ips
+        }
         self._nodes = listed.node_addresses()
         self._users: dict[str, list[DetailedService]] = {}
         for service in self._services.values():
-            for each in service.status.load_balancer.ingress:
-                self._users.setdefault(each.ip or each.hostname, []).append(service)
+            for entry in service.status.load_balancer.ingress:
+                self._users.setdefault(entry.ip or entry.hostname, []).append(service)
 
     def entrances(self, addresses: Collection[str]) -> list[str]:
         """Return the LoadBalancers at these addresses. If some of them have port 80 or 443, return only those."""
-        sharing = [each for address in addresses for each in self._users.get(address, ())]
+        sharing = [service for address in addresses for service in self._users.get(address, ())]
         web = [
-            each for each in sharing if any((one.port, one.protocol) in _WEB_PORTS for one in each.spec.ports)
+            service
+            for service in sharing
+            if any((port.port, port.protocol) in _WEB_PORTS for port in service.spec.ports)
         ]
-        return [each.metadata.key for each in web or sharing]
+        return [service.metadata.key for service in web or sharing]
 
     def services(self, host: str, namespaces: Collection[str] = ()) -> list[str]:
         """The Services that a Pod in one of the `namespaces` reaches by this host name or ClusterIP."""
         match = _SERVICE_NAME.fullmatch(host)
-        keys = [f"{match[2]}/{match[1]}"] if match else [f"{each}/{host}" for each in namespaces]
+        keys = [f"{match[2]}/{match[1]}"] if match else [f"{namespace}/{host}" for namespace in namespaces]
         return [key for key in (*keys, self._cluster_ips.get(host, "")) if key in self._services]
 
     def is_unknown(self, key: str) -> bool:
         return key not in self._services or self._services[key].spec.type == "ExternalName"
 
     def behind(self, keys: Collection[str]) -> Iterator[str]:
-        """Replace each ExternalName by the Service that it stands for, and drop one for an address outside the cluster."""
+        """Replace each ExternalName by the Service that it stands for.
+
+        One that stands for an address outside the cluster is dropped.
+        """
         for key in keys:
             name = self._services[key].spec.external_name if key in self._services else ""
             if found := self.services(name):
@@ -118,51 +125,58 @@ class _Names:
 
 
 def _of_ingresses(listed: Listed, traefik: Traefik) -> Iterator[_Rule]:
-    for each in listed.ingresses:
-        meta = each.metadata
-        default = each.spec.default_backend
-        notes = each.metadata.annotations
-        addresses = [one.ip or one.hostname for one in each.status.load_balancer.ingress]
+    for ingress in listed.ingresses:
+        meta = ingress.metadata
+        default = ingress.spec.default_backend
+        notes = ingress.metadata.annotations
+        addresses = [entry.ip or entry.hostname for entry in ingress.status.load_balancer.ingress]
         rules = [
-            (rule.host, [path.backend for path in rule.http.paths] or [default]) for rule in each.spec.rules
+            (rule.host, [path.backend for path in rule.http.paths] or [default])
+            for rule in ingress.spec.rules
         ]
         for host, backends in [*rules, ("", [default])] if default.service else rules:
             keys = {
-                f"{meta.namespace}/{one.service.name}" if one.service else "a resource" for one in backends
+                f"{meta.namespace}/{backend.service.name}" if backend.service else "a resource"
+                for backend in backends
             }
             logins = {url for key, url in notes.items() if key.endswith("/auth-url")}
             passed = Passed(keys, logins, entry_points=notes.get(f"{ROUTER}entrypoints", "").split(","))
             if any(key.endswith("-snippet") and "auth_request " in text for key, text in notes.items()):
                 passed.unfollowed.add("an auth_request")
-            traefik.named(passed, meta.namespace, notes.get(f"{ROUTER}middlewares", ""))
+            traefik.follow_named(passed, meta.namespace, notes.get(f"{ROUTER}middlewares", ""))
             yield host or f"Ingress {meta.key}", addresses, passed
 
 
 def _of_routes(listed: Listed, traefik: Traefik) -> Iterator[_Rule]:
     gateways = {
-        ("Gateway", each.metadata.namespace, each.metadata.name): [one.value for one in each.status.addresses]
-        for each in listed.gateways
+        ("Gateway", gateway.metadata.namespace, gateway.metadata.name): [
+            address.value for address in gateway.status.addresses
+        ]
+        for gateway in listed.gateways
     }
-    for each in listed.routes:
-        home = each.metadata.namespace
+    for route in listed.routes:
+        home = route.metadata.namespace
         # Skip parents that are Services. Those routes belong to a service mesh, and define no website.
         parents = [
-            (one.kind or "Gateway", one.namespace or home, one.name)
-            for one in each.spec.parent_refs
-            if one.kind != "Service"
+            (reference.kind or "Gateway", reference.namespace or home, reference.name)
+            for reference in route.spec.parent_refs
+            if reference.kind != "Service"
         ]
-        addresses = [one for parent in parents for one in gateways.get(parent, ["a foreign address"])]
+        addresses = [address for parent in parents for address in gateways.get(parent, ["a foreign address"])]
         keys = {
-            f"{one.namespace or home}/{one.name}" if one.kind in {"", "Service"} else f"{one.kind} {one.name}"
-            for rule in each.spec.rules
-            for one in rule.backend_refs
+            f"{backend.namespace or home}/{backend.name}"
+            if backend.kind in {"", "Service"}
+            else f"{backend.kind} {backend.name}"
+            for rule in route.spec.rules
+            for backend in rule.backend_refs
         }
         passed = Passed(keys)
-        for one in (one for rule in each.spec.rules for one in rule.filters):
-            if one.extension_ref.kind == "Middleware":
-                traefik.named(passed, home, one.extension_ref.name)
-            elif one.type in {"ExtensionRef", "ExternalAuth"}:
-                passed.unfollowed.add(f"the filter {one.extension_ref.kind or one.type}")
+        filters = (route_filter for rule in route.spec.rules for route_filter in rule.filters)
+        for route_filter in filters:
+            if route_filter.extension_ref.kind == "Middleware":
+                traefik.follow_named(passed, home, route_filter.extension_ref.name)
+            elif route_filter.type in {"ExtensionRef", "ExternalAuth"}:
+                passed.unfollowed.add(f"the filter {route_filter.extension_ref.kind or route_filter.type}")
         if parents:
-            for host in each.spec.hostnames or [f"HTTPRoute {home}/{each.metadata.name}"]:
+            for host in route.spec.hostnames or [f"HTTPRoute {home}/{route.metadata.name}"]:
                 yield host, addresses, passed

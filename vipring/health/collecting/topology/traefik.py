@@ -51,35 +51,35 @@ class Traefik:
     def __init__(self, listed: Listed) -> None:
         self._routes = listed.traefik.get("IngressRoutes", ())
         self._objects = {
-            (kind, _qualified(each.metadata.namespace, each.metadata.name)): each
+            (kind, _qualified(resource.metadata.namespace, resource.metadata.name)): resource
             for kind, objects in listed.traefik.items()
-            for each in objects
+            for resource in objects
         }
         self._of_entry_points = [
             (found[1].lower(), str(names or ""))
-            for each in (*listed.deployments, *listed.daemon_sets)
-            if runs_traefik(each)
-            for container in each.spec.template.spec.containers
+            for workload in (*listed.deployments, *listed.daemon_sets)
+            if runs_traefik(workload)
+            for container in workload.spec.template.spec.containers
             for flag, names in (
                 *container.flags.items(),
-                *((one.name, one.value) for one in container.env or ()),
+                *((variable.name, variable.value) for variable in container.env or ()),
             )
             if (found := _ENTRY_POINT.fullmatch(flag))
         ]
 
     def routes(self) -> Iterator[tuple[str, Passed]]:
         """Yield each host of each rule of the IngressRoutes."""
-        for each in self._routes:
-            home = each.metadata.namespace
-            points = each.spec.get("entryPoints")
-            for rule in _trees(each.spec.get("routes")):
+        for route in self._routes:
+            home = route.metadata.namespace
+            points = route.spec.get("entryPoints")
+            for rule in _trees(route.spec.get("routes")):
                 passed = Passed(entry_points=[*map(str, points)] if isinstance(points, list) else [])
-                self._services(passed, home, _trees(rule.get("services")))
-                self._middlewares(passed, home, _trees(rule.get("middlewares")))
-                if each.spec.get("parentRefs"):
+                self._follow_services(passed, home, _trees(rule.get("services")))
+                self._follow_middlewares(passed, home, _trees(rule.get("middlewares")))
+                if route.spec.get("parentRefs"):
                     passed.unfollowed.add("a parent IngressRoute")
                 hosts = _QUOTED.findall("".join(_HOSTS.findall(str(rule.get("match")))))
-                for host in hosts or [f"IngressRoute {each.metadata.key}"]:
+                for host in hosts or [f"IngressRoute {route.metadata.key}"]:
                     yield host, passed
 
     def enter(self, passed: Passed) -> None:
@@ -87,37 +87,39 @@ class Traefik:
 
         A route that names none uses all.
         """
-        wanted = {each.strip().lower() for each in passed.entry_points} - {""}
+        wanted = {name.strip().lower() for name in passed.entry_points} - {""}
         for point, names in self._of_entry_points:
             if point in wanted or not wanted:
-                self.named(passed, "", names)
+                self.follow_named(passed, "", names)
 
-    def named(self, passed: Passed, home: str, names: str) -> None:
+    def follow_named(self, passed: Passed, home: str, names: str) -> None:
         """Add middlewares whose names are separated by commas."""
-        self._middlewares(passed, home, [{"name": each.strip()} for each in names.split(",") if each.strip()])
+        self._follow_middlewares(
+            passed, home, [{"name": name.strip()} for name in names.split(",") if name.strip()]
+        )
 
-    def _services(self, passed: Passed, home: str, references: Iterable[Tree]) -> None:
-        for each in references:
-            self._middlewares(passed, home, _trees(each.get("middlewares")))
-            if each.get("kind") != "TraefikService" and "@" not in str(each.get("name")):
-                passed.backends.add(f"{each.get('namespace') or home}/{each.get('name')}")
+    def _follow_services(self, passed: Passed, home: str, references: Iterable[Tree]) -> None:
+        for reference in references:
+            self._follow_middlewares(passed, home, _trees(reference.get("middlewares")))
+            if reference.get("kind") != "TraefikService" and "@" not in str(reference.get("name")):
+                passed.backends.add(f"{reference.get('namespace') or home}/{reference.get('name')}")
                 continue
-            for namespace, kind, body in self._visit(passed, "TraefikService", home, each):
+            for namespace, kind, body in self._visit(passed, "TraefikService", home, reference):
                 # A mirror's answer is dropped, so only the main Service counts.
                 parts = [body] if kind == "mirroring" else _trees(body.get("services"))
-                self._services(passed, namespace, parts)
+                self._follow_services(passed, namespace, parts)
                 if not parts:
-                    passed.unfollowed.add(f"the TraefikService {each.get('name')}")
+                    passed.unfollowed.add(f"the TraefikService {reference.get('name')}")
 
-    def _middlewares(self, passed: Passed, home: str, references: Iterable[Tree]) -> None:
-        for each in references:
-            for namespace, kind, body in self._visit(passed, "Middleware", home, each):
+    def _follow_middlewares(self, passed: Passed, home: str, references: Iterable[Tree]) -> None:
+        for reference in references:
+            for namespace, kind, body in self._visit(passed, "Middleware", home, reference):
                 if kind == "forwardAuth":
                     passed.logins.add(str(body.get("address")))
                 elif kind == "chain":
-                    self._middlewares(passed, namespace, _trees(body.get("middlewares")))
+                    self._follow_middlewares(passed, namespace, _trees(body.get("middlewares")))
                 elif kind not in _HARMLESS or "redis" in body:
-                    passed.unfollowed.add(f"the {kind} of the Middleware {each.get('name')}")
+                    passed.unfollowed.add(f"the {kind} of the Middleware {reference.get('name')}")
 
     def _visit(
         self, passed: Passed, kind: str, home: str, reference: Tree
@@ -143,23 +145,23 @@ class Traefik:
 def runs_traefik(workload: Workload) -> bool:
     """Whether a workload runs Traefik. Its image counts too, because hand-written manifests lack the chart's labels."""
     template = workload.spec.template
-    images = (_IMAGE.search(each.image) for each in template.spec.containers)
+    images = (_IMAGE.search(container.image) for container in template.spec.containers)
     return ingress_product(template.metadata.labels) == TRAEFIK or any(images)
 
 
 def has_config_file(workload: Workload) -> bool:
     """Whether a Traefik reads its static configuration from a file, instead of from flags or variables."""
     containers = workload.spec.template.spec.containers
-    flags = (flag.lower() for each in containers for flag in each.flags)
-    mounts = (mount.mount_path for each in containers for mount in each.volume_mounts)
+    flags = (flag.lower() for container in containers for flag in container.flags)
+    mounts = (mount.mount_path for container in containers for mount in container.volume_mounts)
     return "configfile" in flags or any(map(_CONFIG_FILE.fullmatch, mounts))
 
 
 def names_resolver(listed: Listed) -> bool:
     """Whether an Ingress or an IngressRoute asks one of Traefik's resolvers for its certificate."""
-    settings = _trees([each.spec.get("tls") for each in listed.traefik.get("IngressRoutes", ())])
-    return any(each.get("certResolver") for each in settings) or any(
-        each.metadata.annotations.get(f"{ROUTER}tls.certresolver") for each in listed.ingresses
+    settings = _trees([route.spec.get("tls") for route in listed.traefik.get("IngressRoutes", ())])
+    return any(tls.get("certResolver") for tls in settings) or any(
+        ingress.metadata.annotations.get(f"{ROUTER}tls.certresolver") for ingress in listed.ingresses
     )
 
 
@@ -169,4 +171,4 @@ def _qualified(namespace: str, name: str) -> str:
 
 
 def _trees(value: object) -> list[Tree]:
-    return [each for each in value if isinstance(each, dict)] if isinstance(value, list) else []
+    return [item for item in value if isinstance(item, dict)] if isinstance(value, list) else []
