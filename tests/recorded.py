@@ -11,7 +11,12 @@ from pathlib import Path
 
 import pytest
 
+recorded = pytest.mark.recorded
 _lines: list[str] = []
+_results: list[Callable[[], Iterable[str]]] = []
+"""What describes each result that the running test has got from a function that `recording` has wrapped."""
+_tests: dict[Path, set[str]] = {}
+"""The names of all tests in each collected file, whether or not they were selected."""
 
 
 def record(*values: object) -> None:
@@ -38,13 +43,12 @@ def record_change(title: str, before: Sequence[str], after: Iterable[str]) -> No
 
 
 def recording(function: Callable, describe: Callable) -> Callable:
-    """Wrap a function, so that each call records the lines which `describe` makes of its result."""
+    """Wrap a function, so that a test with `@recorded` records the lines which `describe` makes of each result."""
 
     @functools.wraps(function)
     def wrapped(*arguments, **keywords):
         result = function(*arguments, **keywords)
-        # Tests often ask for the same result again, and a repetition would only lengthen the file.
-        record(*(line for line in describe(result) if line.rstrip() not in _lines))
+        _results.append(functools.partial(describe, result))
         return result
 
     return wrapped
@@ -61,22 +65,39 @@ def pytest_cmdline_main(config: pytest.Config) -> None:
         )
 
 
+def pytest_configure(config: pytest.Config) -> None:
+    config.addinivalue_line(
+        "markers", "recorded: compares the results of functions that `recording` wraps with a file"
+    )
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report(
+    collector: pytest.Collector,
+) -> Generator[None, pytest.CollectReport, pytest.CollectReport]:
+    report = yield
+    _tests.setdefault(collector.path, set()).update(test.name for test in report.result)
+    return report
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_call(item: pytest.Function) -> Generator[None]:
     _lines.clear()
+    _results.clear()
     yield
+    if item.get_closest_marker("recorded"):
+        for describe in _results:
+            if _lines:
+                _lines.append("")
+            record(*describe())
     path = item.path.parent / "recorded" / f"{item.path.stem.removeprefix('test_')}.txt"
     outputs = _read(path)
     if item.config.option.record and (_lines or outputs):
         outputs[item.name] = list(_lines)
-        _write(path, {name: lines for name, lines in outputs.items() if _exists(name, item) and lines})
+        _write(path, {name: lines for name, lines in outputs.items() if name in _tests[item.path] and lines})
     assert outputs.get(item.name, []) == _lines, (
         f"if the output is right, run `pytest --record {item.location[0]}`"
     )
-
-
-def _exists(name: str, sibling: pytest.Function) -> bool:
-    return hasattr(sibling.module, name.partition("[")[0])
 
 
 @functools.cache

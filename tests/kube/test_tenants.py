@@ -180,6 +180,9 @@ async def test_a_tenants_largest_objects_harm_only_themselves(annotated, slices)
             for each in findings
             if each["id"] == "ServiceTooLarge"
         ]
-        assert named == [(["tenant/wide"], "more than 256 labels"), (["tenant/wide"], "more than 5")]
+        assert named == [
+            (["tenant/wide"], "it has more than 256 labels"),
+            (["tenant/wide"], "it has more than 5"),
+        ]
         explained = (await cluster.vipring("explain", "tenant/note-0"))["service"]
         assert (explained["problem"], explained["type"]) == ("notLoadBalancer", "ClusterIP")

@@ -77,8 +77,8 @@ PHASES = (
     Phase(
         State.CONFLICTED,
         Reason.STRANGER_ANSWERS,
-        "not announcing: conflicted: a machine that is not a speaker of this ring answers for it, "
-        "answered by MAC 02:00:00:00:00:aa, since",
+        "not announcing: conflicted: a machine that is not a speaker of this ring answers for it "
+        "with MAC 02:00:00:00:00:aa, since",
         mac=MAC,
     ),
     *(

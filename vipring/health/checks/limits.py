@@ -15,5 +15,8 @@ def check_limits(snapshot: Snapshot) -> Iterator[Finding]:
     found = snapshot.table.past_limits if snapshot.table is not None else {}
     for limit, keys in grouped((limit, key) for key, limits in sorted(found.items()) for limit in limits):
         yield of_services(
-            "ServiceTooLarge", keys, past(limit), "make it smaller, or split it into several Services"
+            "ServiceTooLarge",
+            keys,
+            f"it has {past(limit)}",
+            "make it smaller, or split it into several Services",
         )

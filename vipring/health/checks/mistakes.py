@@ -163,7 +163,7 @@ def check_namespaces(snapshot: Snapshot) -> Iterator[Finding]:
             "WrongNamespace",
             few(f"{resource.kind} {namespace}/{resource.name}" for resource in resources),
             f"vipring ignores resources in namespace {namespace}, because it reads its configuration only from {home}",
-            f"Apply each of them again with metadata.namespace set to {home}, and delete the copy in {namespace}.",
+            f"Apply each resource again with metadata.namespace set to {home}, and delete the copy in {namespace}.",
             services=waiting,
             severity="error" if waiting else None,
         )

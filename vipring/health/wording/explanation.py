@@ -106,7 +106,7 @@ def _claim(claim: ClaimStatus) -> str:
     """Describe a node's ownership state for an address in one sentence, with the time when the state began."""
     asking = "asking the segment who answers for it"
     foreign_host = (
-        f"answered by MAC {claim.mac}" if claim.mac else "the speaker's log names its MAC (foreignAnswer)"
+        f" with MAC {claim.mac}" if claim.mac else "; the speaker's log names its MAC (foreignAnswer)"
     )
     sentences = {
         "announcing": "announcing",
@@ -115,7 +115,7 @@ def _claim(claim: ClaimStatus) -> str:
         else asking,
         "held": f"held: {claim.holder or 'another node'} {_WHY_HELD.get(claim.reason, 'has it')} ({claim.reason})",
         "handingOver": f"handing over to {claim.holder or 'whoever asks'}, answering until it announces",
-        "conflicted": f"conflicted: a machine that is not a speaker of this ring answers for it, {foreign_host}",
+        "conflicted": f"conflicted: a machine that is not a speaker of this ring answers for it{foreign_host}",
     }
     return sentences.get(claim.state, f"{claim.state} ({claim.reason})") + _since(claim)
 

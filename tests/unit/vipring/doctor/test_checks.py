@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from cluster.objects import EndpointSlice, Pod
 from speaker.status import RelayStatus
 from tests.clusters import snapshot
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import diagnosis, findings
 from vipring import manifests
 from vipring.health.checks.environment import BALANCERS
@@ -76,6 +77,7 @@ def test_only_a_balancer_for_the_same_services_is_a_rival(balancers, rival):
     assert ids(balancers=own + balancers) == ["OtherLoadBalancer"] * rival
 
 
+@recorded
 @pytest.mark.parametrize("spec", [{"disabled": True}, {"serviceSelector": {"matchLabels": {"a": "b"}}}])
 def test_any_pool_of_cilium_is_a_rival(spec):
     pools = tuple(facts.cilium_pools([{"metadata": {"name": "some"}, "spec": spec}]))
@@ -102,6 +104,7 @@ def test_kube_vips_address_inside_a_pool_is_found_once(container, inside):
     assert ids(pooled_vips=pooled) == ["KubeVipInPool"] * inside
 
 
+@recorded
 def test_a_contested_status_needs_no_inspection():
     (controller,) = CLUSTER.controllers
     status = replace(controller.status, contested={SERVICE: ["198.18.0.11"]})
@@ -109,6 +112,7 @@ def test_a_contested_status_needs_no_inspection():
     assert (found.id, found.services, "198.18.0.11" in found.cause) == ("OtherLoadBalancer", (SERVICE,), True)
 
 
+@recorded
 def test_before_an_install_metallb_is_to_be_migrated():
     seen = {"before_install": True, "kube_proxy": KubeProxy()}
     assert ids(Snapshot(), **seen) == []
@@ -130,6 +134,7 @@ def test_a_forbidden_check_leaves_it_open_whether_a_cluster_is_ready(seen, verdi
     assert diagnosis(Snapshot(inspection=Inspection(before_install=True, **seen))).verdict == verdict
 
 
+@recorded
 def test_a_webhook_is_left_over_only_if_it_is_known_that_nothing_serves_it():
     hooks = (Webhook(name="metallb", namespace="other"),)
     assert ids(webhooks=hooks) == ["LeftoverWebhook"]
@@ -149,13 +154,14 @@ def test_only_metallbs_webhooks_that_can_refuse_count(name, policy, count):
     assert len([*facts.validating_webhooks([{"metadata": {"name": name}, "webhooks": [hook]}])]) == count
 
 
+@recorded
 @pytest.mark.parametrize(
     ("settings", "faulty"),
     [({"mode": "ipvs"}, True), ({"mode": "ipvs", "ipvs": {"strictARP": True}}, False), ({"mode": ""}, False)],
 )
 def test_strict_arp_in_the_config_map(settings, faulty):
     files = ["{", "kind: Config", yaml.safe_dump({"kind": "KubeProxyConfiguration", **settings})]
-    proxy = facts.configured_proxy("there", files)
+    proxy = facts.configured_proxy("ConfigMap kube-system/kube-proxy", files)
     assert ids(kube_proxy=proxy) == ["StrictArpOff"] * faulty
     assert ids(snapshot(routed=1), kube_proxy=proxy) == []
     known = CLUSTER
@@ -188,6 +194,7 @@ def test_strict_arp_passes_unread_only_where_the_relay_proves_another_mode():
     ]
 
 
+@recorded
 def test_the_rarer_version_is_named():
     (found,) = findings(with_status(CLUSTER, "n2", version="0.0.1"))
     assert (found.id, found.node, "0.0.1 on n2" in found.cause) == ("MixedVersions", "n2", True)
@@ -228,6 +235,7 @@ def test_the_backends_of_an_ingress_are_the_services_that_it_names():
     assert facts.ingress_backends(msgspec.convert(trees, list[Ingress])) == ("a/shop", "b/shop")
 
 
+@recorded
 def test_a_service_behind_an_ingress_is_named_once_if_its_pods_are_on_one_node():
     nodes = {"a/lone": ("n1",), "a/spread": ("n1", "n2"), "a/idle": (), SERVICE: ("n2",)}
     seen = Inspection(endpoint_nodes=nodes, ingress_backends=(*nodes, "a/missing"))
@@ -245,6 +253,7 @@ def test_an_ingress_without_a_class_is_a_reason_for_the_reporter():
     assert (found.id, "through an Ingress" in found.cause) == ("ReporterOff", True)
 
 
+@recorded
 def test_an_address_that_only_one_node_can_announce():
     owner = next(each for each in CLUSTER.speakers if each.status.vips)
     vips = tuple(replace(vip, ranking=(owner.node,)) for vip in owner.status.vips)
@@ -252,6 +261,7 @@ def test_an_address_that_only_one_node_can_announce():
     assert (found.id, found.node) == ("SingleNodeService", owner.node)
 
 
+@recorded
 @pytest.mark.parametrize(
     ("cause", "count", "flaps"),
     [("nodeDead", 3, True), ("nodeDead", 2, False), ("speakerLeft", 9, False), ("stalled", 9, False)],
@@ -262,6 +272,7 @@ def test_only_repeated_failures_are_flapping(cause, count, flaps):
     assert ids(flapping=moves) == ["AddressFlapping"] * flaps
 
 
+@recorded
 def test_a_cordoned_owner_gets_a_note_until_its_cordon_counts():
     def cordoned(name):
         return replace(CLUSTER, nodes=tuple(replace(one, cordoned=one.name == name) for one in CLUSTER.nodes))

@@ -5,6 +5,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.clusters import snapshot
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import findings
 from vipring.health.collecting import facts
 from vipring.health.inspection import Inspection
@@ -64,6 +65,7 @@ def test_a_cluster_of_one_node_gets_none():
     assert found(deployment(TRAEFIK), cluster=snapshot(1)) == []
 
 
+@recorded
 def test_several_controllers_share_one_note():
     (note,) = found(deployment(TRAEFIK, "b", "x"), deployment(TRAEFIK, "a", "x"))
     assert note.object == "Deployments x/a (Traefik), x/b (Traefik)"

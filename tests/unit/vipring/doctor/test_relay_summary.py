@@ -4,10 +4,12 @@ from announcer.relay.messages import Available, Reason, Unavailable
 from speaker.relay.availability import Availability
 from speaker.status import RelayStatus
 from tests.clusters import snapshot
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import diagnosis, says
 from vipring.health.wording.relaylines import relay_lines
 
 
+@recorded
 def test_a_missing_module_reaches_the_log_and_doctor() -> None:
     relay = Availability("auto")
     for version in (4, 6):

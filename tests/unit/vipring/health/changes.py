@@ -1,17 +1,20 @@
 """A healthy cluster without addresses, and changes that state everything that a test of one check depends on."""
 
-from speaker.status import AddressStatus, ClaimStatus, VipStatus
-from tests.clusters import snapshot
+from speaker.announcer import NotReady
+from speaker.readiness import sentence
+from speaker.status import AddressStatus, ClaimStatus, PeerStatus, VipStatus
+from tests.clusters import ROUTER, snapshot
 from tests.edits import edited, plus
 from tests.unit.vipring.health.snapshots import ago
 from vipring.health.inspection import Inspection
-from vipring.health.snapshot import Comparison, ServiceFacts
+from vipring.health.snapshot import Comparison, PortFacts, ServiceFacts
 
 A = "198.19.1.1"
 B = "198.19.1.2"
 C = "198.19.1.3"
 WEB = "shop/web"
 MAIL = "shop/mail"
+HTTP_PORT = PortFacts(80, "TCP", 30000)
 NO_TABLE = {"table": None}
 BY_URL = {"by_url": True, "speakers": lambda all_: all_[:1], "speakers * pod": None}
 
@@ -82,6 +85,29 @@ def view(nodes, address, owner, services=(WEB,), **fields):
 def owned(address, owner, services=(WEB,), pool="default", **fields):
     """Add a layer 2 address to the table and to its owner's status."""
     return elected(address, owner, services, pool) | view(owner, address, owner, services, **fields)
+
+
+def shop(*changes, **more):
+    """A healthy cluster in which n1 announces the address of WEB, and n2 that of MAIL, with these changes."""
+    return cluster(
+        service(WEB, addresses=(A,), ports=(HTTP_PORT,), selector={"app": "web"}),
+        service(MAIL, addresses=(B,), ports=(PortFacts(25, "TCP", 30025),), selector={"app": "mail"}),
+        owned(A, "n1", (WEB,)),
+        owned(B, "n2", (MAIL,)),
+        *changes,
+        **more,
+    )
+
+
+def sessions(nodes, state="established", age_s=3600, **fields):
+    """Give these speakers one BGP session."""
+    return status(nodes, peers=(PeerStatus(ROUTER, 64512, 64513, state, ago(age_s), name="rack", **fields),))
+
+
+def unready(nodes, code, detail="", age_s=3600):
+    """These speakers have run for `age_s`, and are not ready for this reason."""
+    why = sentence(NotReady(code, detail))
+    return status(nodes, ready=False, not_ready=why, not_ready_code=code, since=ago(age_s))
 
 
 def fields_of(found, *names):

@@ -6,6 +6,7 @@ import re
 
 from msgspec.structs import replace
 
+from cluster.text import few
 from speaker.status import ServiceDiagnosis, SpeakerStatus
 from tests.clusters import Cluster, snapshot
 from tests.recorded import recording
@@ -19,10 +20,19 @@ ALL = ("n1", "n2", "n3")
 
 
 def described(found):
-    for each in found:
-        where = " ".join((*each.nodes, *each.services[:9]))
-        cause = each.cause.replace(__version__, "THIS VERSION")
-        yield f"{each.severity} {each.id} {each.object} [{where}]: {cause} -> {each.remedy}"
+    """Yield the findings as `status` prints them, and whom they concern. Each numbered cause has its own line."""
+    if not found:
+        yield "no findings"
+    for finding in found:
+        cause = finding.cause.replace(__version__, "THIS VERSION")
+        yield f"{finding.severity} {finding.id}: {finding.object}: {cause}"
+        for part in re.split(r" (?=\(\d\) )", finding.remedy):
+            yield f"  {part}"
+        subjects = {"at fault": finding.nodes, "affected": finding.services}
+        if any(subjects.values()):
+            yield (
+                "  [" + "; ".join(f"{role}: {few(names)}" for role, names in subjects.items() if names) + "]"
+            )
 
 
 def _with_real_remedies(known):

@@ -4,6 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from tests.clusters import Cluster, snapshot
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import ago, findings
 from vipring.health.snapshot import Controller
 
@@ -19,10 +20,12 @@ def advice(*pods):
 LOST = replace(Cluster().pod("controller", "n2"), ready=False, terminating=True, deleted=ago(600))
 
 
+@recorded
 def test_a_pod_on_a_node_that_is_down_is_to_be_deleted() -> None:
     assert advice(LOST).endswith(f"`kubectl delete pod --force -n metallb-system {LOST.name}`")
 
 
+@recorded
 def test_a_pod_that_fails_on_a_live_node_comes_first() -> None:
     failing = replace(Cluster().pod("controller", "n1"), ready=False, waiting="ImagePullBackOff")
     assert advice(LOST, failing).startswith(
@@ -30,6 +33,7 @@ def test_a_pod_that_fails_on_a_live_node_comes_first() -> None:
     )
 
 
+@recorded
 @pytest.mark.parametrize(
     ("fault", "command"),
     [

@@ -13,9 +13,11 @@ from speaker.status import (
     WaitStatus,
 )
 from tests.clusters import Cluster
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import findings
 
 
+@recorded
 @pytest.mark.parametrize(
     ("wait", "words"),
     [
@@ -38,7 +40,8 @@ def test_the_wait_is_named_from_its_code(wait, words):
     assert "within 120 s" in found.remedy
 
 
-@pytest.mark.parametrize(("keeps", "words"), [(False, "leaves its addresses"), (True, "no other node can")])
+@recorded
+@pytest.mark.parametrize(("keeps", "words"), [(False, "other nodes take over"), (True, "no other node can")])
 def test_lost_rules_are_one_error_with_the_remedy(keeps, words):
     made = Cluster(3, 2).snapshot()
     first, *others = made.speakers

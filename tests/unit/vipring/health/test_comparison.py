@@ -15,6 +15,7 @@ from cluster.config.model import Config, Pool, Reservation
 from cluster.services.inventory import MOST, Inventory, inventory_in_batches
 from cluster.services.slim import slim_service
 from tests.clusters import Cluster, snapshot
+from tests.recorded import recorded
 from tests.unit.vipring.fakeapi import FakePod, fake_api
 from tests.unit.vipring.health.snapshots import findings
 from vipring.health.collecting import comparison
@@ -88,6 +89,7 @@ def told(known):
 SHOP = service("shop", ANNOUNCED)
 
 
+@recorded
 @pytest.mark.parametrize(
     ("api", "controller", "expected", "words"),
     [
@@ -139,6 +141,7 @@ def test_a_controller_that_stops_leading_meanwhile_has_no_difference():
     assert compared(lambda: [SHOP], lambda: next(answers)).differences == ()
 
 
+@recorded
 def test_the_finding_ends_with_its_controller_and_yields_to_an_outage():
     known = seen(SHOP, controller=[])
     (one,) = known.controllers
@@ -147,6 +150,7 @@ def test_the_finding_ends_with_its_controller_and_yields_to_an_outage():
     assert told(replace(known, controllers=(cut_off,))) == [("warning", "ApiServerUnreachable")]
 
 
+@recorded
 def test_a_controller_that_does_not_answer_is_not_blamed_on_rights():
     (found,) = findings(replace(seen(SHOP), unread={INVENTORY: "nothing within 5 s"}))
     assert (found.id, "nothing within 5 s" in found.cause) == ("NotChecked", True)
@@ -167,6 +171,7 @@ def test_the_collector_asks_the_leader(tmp_path, released):
     assert [each.service for each in known.comparison.differences] == ["a/shop"] * (not released)
 
 
+@recorded
 @pytest.mark.parametrize(
     ("first", "second", "duplicate"),
     [
@@ -196,6 +201,7 @@ def test_an_old_bundle_does_not_say_who_may_share():
     assert told(msgspec.convert(tree, Snapshot)) == []
 
 
+@recorded
 @pytest.mark.parametrize(
     ("user", "severity"),
     [
@@ -216,6 +222,7 @@ def test_a_service_may_repeat_its_own_address_or_wait_for_it():
     assert told(seen(service("edge", externalIPs=[FREE]))) == []
 
 
+@recorded
 @pytest.mark.parametrize("labels", [{}, GATEWAY])
 @pytest.mark.parametrize(
     ("kind", "addresses", "spec"),

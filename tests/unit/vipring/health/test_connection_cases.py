@@ -1,103 +1,153 @@
-"""Which connections doctor plans, and whom it blames for each way in which they end.
-
-See recorded/connection_cases.txt.
-"""
+"""Which connections doctor plans, and whom it blames for each way in which they end."""
 
 import pytest
 
 from speaker.status import ServiceDiagnosis, SpreadStatus
 from tests.clusters import snapshot
 from tests.edits import edited
-from tests.recorded import record, record_change
-from tests.unit.vipring.health.snapshots import described
-from vipring.health.checks.datapath import check_connections, wanted_connections
-from vipring.health.inspection import Connection, Inspection, NodeTrial
-from vipring.health.snapshot import Snapshot
+from tests.unit.vipring.health.changes import (
+    HTTP_PORT,
+    MAIL,
+    NO_TABLE,
+    WEB,
+    A,
+    B,
+    cluster,
+    doctor,
+    fields_of,
+    owned,
+    routed,
+    service,
+    status,
+    view,
+)
+from vipring.health.checks.datapath import (
+    MOST_TRIES,
+    NODE_TRIES,
+    THOROUGH,
+    check_connections,
+    wanted_connections,
+)
+from vipring.health.inspection import Connection, NodeTrial
 
-CLUSTER = snapshot(3, 13, routed=13)
-ALL = tuple(row.address for row in CLUSTER.table.addresses)
-
-
-def spread(addresses=ALL, **shares):
-    found = (SpreadStatus(addresses, True), SpreadStatus(addresses, True, {"eth0": shares}))
-    return {"speakers * status spread": found, "table spread": found}
-
-
-PLANS = {
-    "unserved": {"table unserved": (ServiceDiagnosis(CLUSTER.services[1].key, "noCandidate"),)},
-    "no owners or routes": {"table addresses * owner": None, "table addresses * nodes": ()},
-    "no address": {"table addresses 1 address": "a.invalid"},
-    "withheld": {"speakers node=n1 status vips * announcing": False},
-    "a former owner": {"speakers node=n1 status vips * announcing": False, "speakers node=n1 status vips * owner": "n2"},
-    "no table": {"table": None},
-    "all on one node": spread(ALL[:4], n1=1.0, n2=0.0),
-    "uneven shares": spread(ALL[:2], n1=0.7, n2=0.2, n9=0.1),
-    "an untested node after ten addresses": {"speakers * status spread": (SpreadStatus(ALL[:12], True, {"eth0": {"n1": 0.5, "n2": 0.5}}), SpreadStatus(ALL[12:], True, {"eth0": {"n1": 0.5, "n3": 0.5}}))},
-}  # a table  # fmt: skip
-
-
-def planned(known):
-    return [
-        f"{each.address} {each.owner!r} {each.node} {each.repeats} {[(one.node, one.tries) for one in each.shares]}"
-        for each in wanted_connections(known)
-    ]
+HTTP = service(ports=(HTTP_PORT,))
 
 
-def test_the_planned_connections():
-    record(*(lines := planned(CLUSTER)))
-    for name, changes in PLANS.items():
-        record_change(f"{name}:", lines, planned(edited(CLUSTER, changes)))
+def planned(*changes):
+    return wanted_connections(cluster(HTTP, *changes))
 
 
-def trials(*failures, tries=5):
-    return tuple(
-        NodeTrial(node=f"n{at}", tries=0 if each is None else tries, failures=each or 0)
-        for at, each in enumerate(failures, 2)
-    )
+def spread(addresses, **shares):
+    return SpreadStatus(addresses, True, {"eth0": shares})
 
 
-def tried(name, address="198.19.1.1", **fields):
+def test_the_node_port_is_tried_on_the_owner_or_on_the_first_node_that_advertises():
+    found = planned(owned(A, "n2"), routed(B, ("n3", "n1")))
+    assert fields_of(found, "address", "owner", "node") == [(A, "n2", "n2"), (B, "", "n3")]
+
+
+def test_an_unserved_service_is_not_tried():
+    assert planned(owned(A, "n1"), {"table unserved": (ServiceDiagnosis(WEB, "noCandidate"),)}) == []
+
+
+def test_nothing_is_tried_without_a_table():
+    assert planned(owned(A, "n1"), NO_TABLE) == []
+
+
+def test_a_former_owner_that_has_stopped_announcing_does_not_prevent_the_connection():
+    assert fields_of(planned(owned(A, "n2"), view("n1", A, "n2", announcing=False)), "address") == [A]
+
+
+@pytest.mark.parametrize(("smallest", "tries"), [(0.5, 10), (0.2, 31), (0.01, MOST_TRIES)])
+def test_a_smaller_share_needs_more_connections_up_to_a_limit(smallest, tries):
+    shares = spread((A,), n1=1 - smallest, n2=smallest)
+    assert fields_of(planned(owned(A, "n1"), status("n1", spread=(shares,))), "repeats") == [tries - 1]
+
+
+def test_a_node_with_a_share_is_not_tried_if_its_address_is_unknown():
+    (found,) = planned(owned(A, "n1"), status("n1", spread=(spread((A,), n1=0.5, n9=0.5),)))
+    assert fields_of(found.shares, "node", "tries") == [("n1", NODE_TRIES), ("n9", 0)]
+
+
+def test_after_ten_spread_addresses_only_an_untested_node_gets_further_connections():
+    known = snapshot(3, THOROUGH + 2)
+    *first, last = (row.address for row in known.table.addresses)
+    shares = spread(tuple(first), n1=0.5, n2=0.5), spread((last,), n1=0.5, n3=0.5)
+    found = wanted_connections(edited(known, status("n1,n2,n3", spread=shares)))
+    assert [bool(connection.repeats) for connection in found] == [True] * THOROUGH + [False, True]
+
+
+def tried(key, address, owner, **fields):
     return Connection(
-        **{"service": f"a/{name}", "address": address, "port": 80, "pool": "p", "owner": "n1", "node": "n1"}
-        | fields
+        service=key, address=address, port=80, pool="default", owner=owner, node=owner or "n1", **fields
     )
 
 
-WORKS = tried("good", "198.19.1.2", owner="n2", node="n2", outcome="connected")
-BESIDE = {
-    "alone": (),
-    "beside another owner that works": (WORKS,),
-    "beside the same owner": (edited(WORKS, {"owner": "n1", "node": "n1"}),),
-    "beside another owner that fails": (edited(WORKS, {"outcome": "timeout"}),),
-    "beside a blocked node": (
-        edited(WORKS, {"shares": trials(5, 0, 0)}),
-        edited(WORKS, {"shares": trials(0, 5, 0), "service": "a/next"}),
-    ),
-}
-NODE_PORT = {"node_outcome": "connected"}
-SOME = {"repeats": 4, "failures": 2}
+def node_ports(*failures):
+    """The trials of the NodePort on n2, n3 and so on, of which so many out of five failed."""
+    return tuple(
+        NodeTrial(node=f"n{number}", tries=5, failures=count) for number, count in enumerate(failures, 2)
+    )
+
+
+def blamed(ending, *others):
+    """Return the severity and the object of each finding, if the connection to n1's address ends like this."""
+    failed = tried(WEB, A, **{"owner": "n1"} | ending)
+    return fields_of(check_connections(cluster(doctor(connections=(failed, *others)))), "severity", "object")
+
+
+WORKING = tried(MAIL, B, "n2", outcome="connected")
+NODE_PORT_WORKS = {"node_outcome": "connected"}
+SERVICE = f"Service {WEB}"
+POOL = "pool default"
+OWNER_OR_PATH = "node n1 or the way to it"
 ENDINGS = {
-    "timeout": {},
-    "timeout, but the NodePort works": NODE_PORT | {"failures": 1},
-    "refused twice": {"outcome": "refused", "node_outcome": "refused"},
-    "refused by the NodePort": {"node_outcome": "refused"},
-    "no ARP answer": {"outcome": "unreachable", "node_outcome": "timeout", "dead_nodes": ("n3",)},
-    "no NDP answer": {"address": "2001:2::1", "outcome": "unreachable", "reason": "noNeighbour"},
-    "reported, and no NodePort": {"outcome": "refused", "reported_by": "198.18.0.1"},
-    "by BGP": {"owner": ""},
-    "by BGP, but the NodePort works": {"owner": ""} | NODE_PORT,
-    "dead endpoints": {"dead_nodes": ("n3",)} | NODE_PORT,
-    "dead endpoints, and all fail": {"dead_nodes": ("n3",), "repeats": 4, "failures": 5},
-    "dead endpoints, and all but the NodePort fail": {"dead_nodes": ("n3",), "repeats": 4, "failures": 5} | NODE_PORT,
-    "restricted, but some work": {"restricted": True} | SOME,
-    "spread and refused": {"shares": trials(5, 5), "outcome": "refused", "node_outcome": "refused"},
-    "spread, and some fail": {"shares": trials(0, 0)} | SOME,
-    **{f"spread with NodePorts {each}": {"shares": trials(*each)} for each in ((0, 0), (5, 0), (1, 0), (None, None), (5, None), (None, 0, 5), (5, 4, 4))},
-}  # a table  # fmt: skip
+    # How the connection ends, who is blamed if it is the only one, and who if another node's address works.
+    "the NodePort works": (NODE_PORT_WORKS, OWNER_OR_PATH, "node n1"),
+    "no ARP answer": ({"outcome": "unreachable", "reason": "noNeighbour"}, OWNER_OR_PATH, "node n1"),
+    "the NodePort is refused": ({"node_outcome": "refused"}, POOL, SERVICE),
+    "a router rejects it": ({"outcome": "refused", "reported_by": "198.18.0.1"}, POOL, SERVICE),
+    "by BGP, and the NodePort works": ({"owner": "", **NODE_PORT_WORKS}, POOL, "BGP routes"),
+    "endpoints are on a dead node": ({"dead_nodes": ("n3",), **NODE_PORT_WORKS}, OWNER_OR_PATH, "node n3"),
+    "spread, and all NodePorts work": ({"shares": node_ports(0, 0)}, POOL, SERVICE),
+    "spread, and one NodePort always fails": ({"shares": node_ports(5, 0)}, "node n2", "node n2"),
+    "spread, and one NodePort sometimes fails": ({"shares": node_ports(1, 0)}, SERVICE, SERVICE),
+    "spread, and most NodePorts nearly always fail": ({"shares": node_ports(5, 4, 4)}, SERVICE, SERVICE),
+}
 
 
-@pytest.mark.parametrize("ending", ENDINGS)
-def test_each_ending(ending):
-    for name, others in BESIDE.items():
-        known = Snapshot(inspection=Inspection(connections=(tried("bad", **ENDINGS[ending]), *others)))
-        record(f"{name}:", *described(check_connections(known)))
+@pytest.mark.parametrize("name", ENDINGS)
+def test_a_working_address_of_another_node_narrows_the_blame(name):
+    ending, alone, beside = ENDINGS[name]
+    assert [what for _, what in blamed(ending)] == [alone]
+    assert blamed(ending, WORKING) == [("error", beside)]
+
+
+def test_a_failure_is_only_a_warning_while_this_machine_may_be_at_fault():
+    assert blamed(NODE_PORT_WORKS) == [("warning", OWNER_OR_PATH)]
+    assert blamed({"node_outcome": "timeout"}) == [("warning", POOL)]
+
+
+def test_the_pool_is_blamed_if_the_addresses_of_two_owners_fail():
+    assert blamed(NODE_PORT_WORKS, tried(MAIL, B, "n2", **NODE_PORT_WORKS)) == [("warning", POOL)]
+
+
+@pytest.mark.parametrize("shares", [(), node_ports(5, 5)], ids=["on one node", "spread"])
+def test_a_refusal_by_the_address_and_its_node_port_is_an_error_without_any_comparison(shares):
+    assert blamed({"outcome": "refused", "node_outcome": "refused", "shares": shares}) == [("error", SERVICE)]
+
+
+@pytest.mark.parametrize(("failures", "what"), [(4, "node n3"), (5, "node n1")])
+def test_dead_endpoints_explain_a_working_node_port_only_if_some_connections_open(failures, what):
+    ending = {"dead_nodes": ("n3",), "repeats": 4, "failures": failures, **NODE_PORT_WORKS}
+    assert blamed(ending, WORKING) == [("error", what)]
+
+
+def test_source_ranges_do_not_excuse_a_service_that_sometimes_answers():
+    assert blamed({"restricted": True, "repeats": 4, "failures": 2}) == [("error", SERVICE)]
+
+
+def test_a_node_that_failed_for_another_service_is_blamed_where_it_was_not_tried():
+    untried = (NodeTrial(node="n2"), NodeTrial(node="n3"))
+    other = edited(WORKING, {"shares": node_ports(5, 0)})
+    assert blamed({"shares": untried}, other) == [("error", "node n2")]

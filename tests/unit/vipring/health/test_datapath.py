@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from speaker.status import SpreadStatus
 from tests.clusters import snapshot
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import diagnosis, findings
 from vipring.health.checks.datapath import MOST_TRIES, NODE_TRIES, THOROUGH, wanted_connections
 from vipring.health.collecting.objects import service_facts
@@ -49,6 +50,7 @@ def test_where_all_connect_there_is_no_finding():
     assert (found.findings, found.summary.endswith(", 12 of 12 connections opened.")) == ((), True)
 
 
+@recorded
 @pytest.mark.parametrize(
     ("fails", "outcomes", "verdict", "what", "words"),
     [
@@ -81,6 +83,7 @@ def test_a_fault_is_located(fails, outcomes, verdict, what, words):
     assert set(only.services) == {each.service for each in WANTED if fails(each)}
 
 
+@recorded
 def test_where_only_node_ports_work_layer_2_and_bgp_get_their_own_remedies():
     found = diagnosed(lambda _: True)
     assert (found.verdict, [each.object for each in found.findings]) == ("unknown", ["pool default"] * 2)
@@ -97,12 +100,14 @@ def test_the_only_address_blames_its_owner_with_a_doubt():
     assert "(1) A firewall or a missing route stops the packets before the nodes" in only.remedy
 
 
+@recorded
 def test_without_the_list_of_services_nothing_was_tried():
     unlisted = replace(CLUSTER, services=(), unread={"services": "403 Forbidden"})
     assert diagnosed(lambda _: False, cluster=unlisted).verdict == "unknown"
     assert diagnosis(replace(unlisted, inspection=Inspection())).verdict == "well"
 
 
+@recorded
 @pytest.mark.parametrize("change", [{"restricted": True}, {"ports": (PortFacts(53, "UDP"),)}])
 def test_what_cannot_be_tried_is_said(change):
     found = diagnosed(lambda each: each.service == ONE.service, cluster=with_service(**change))
@@ -157,6 +162,7 @@ def test_the_cause_has_the_ending_and_the_remedy_its_usual_causes(ending, observ
     assert not_blamed not in only.remedy
 
 
+@recorded
 def test_ip_mode_proxy_is_named_in_place_of_the_firewall():
     ingress = [{"ip": ONE.address, "ipMode": "Proxy"}, {"ip": "198.18.77.1", "ipMode": "VIP"}]
     read = service_facts(msgspec.convert({"status": {"loadBalancer": {"ingress": ingress}}}, DetailedService))
@@ -274,11 +280,13 @@ def test_no_node_is_blamed_without_evidence(at_node_ports, words):
     assert f"6 of {EVERY} timed out" in only.cause
 
 
+@recorded
 def test_a_node_that_forwards_nothing_is_named_although_its_pod_fails_on_all_nodes():
     (only,) = tried(6, {OTHER: NODE_TRIES, OWNER: 2, THIRD: 2}).findings
     assert only.nodes == (OTHER,)
 
 
+@recorded
 def test_only_the_owner_answers_arp_for_a_spread_address():
     silent = replace(ADDRESS, outcome="unreachable", reason="noNeighbour", failures=EVERY)
     (only,) = diagnosis(replace(SPREAD, inspection=Inspection(connections=(silent,)))).findings

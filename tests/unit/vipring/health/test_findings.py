@@ -25,6 +25,7 @@ from speaker.status import (
     SpeakerStatus,
 )
 from tests.clusters import NOW, Cluster, snapshot
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import (
     ALL,
     ago,
@@ -101,6 +102,7 @@ def test_the_last_words_of_a_dead_owner_do_not_count() -> None:
     assert "n2" not in {each.owner for each in overview(known).addresses}
 
 
+@recorded
 def test_one_speaker_that_misses_another_is_outvoted() -> None:
     known = speaker(snapshot(5), "n2", status=None, silence="nothing within 1.5 s")
     known = says(known, "n5", ring=lambda ring: replace(ring, missing=("n2",)))
@@ -108,6 +110,7 @@ def test_one_speaker_that_misses_another_is_outvoted() -> None:
     assert ("warning", "SpeakerSilent", "n2") in told(known)
 
 
+@recorded
 @pytest.mark.parametrize(
     ("pod", "expected"),
     [
@@ -138,6 +141,7 @@ def test_a_node_without_a_pod() -> None:
     ]
 
 
+@recorded
 @pytest.mark.parametrize(
     ("why", "age_s", "expected"),
     [
@@ -154,6 +158,7 @@ def test_a_speaker_that_is_not_ready_says_why(why, age_s, expected) -> None:
     assert overview(known).settled == (expected[0] != "note")
 
 
+@recorded
 @pytest.mark.parametrize(
     ("fields", "expected"),
     [
@@ -180,6 +185,7 @@ def test_what_all_speakers_report_is_one_finding(fields, expected) -> None:
     assert told(says(snapshot(routed=2), *ALL, **fields)) == [(*expected, *ALL)]
 
 
+@recorded
 @pytest.mark.parametrize(("bfd", "found"), [("down", "BfdDown"), ("up", "BgpSessionDown")])
 def test_a_session_that_bfd_has_ended_is_bfds_fault_only_while_that_is_down(bfd, found) -> None:
     ended = each_of(
@@ -188,12 +194,14 @@ def test_a_session_that_bfd_has_ended_is_bfds_fault_only_while_that_is_down(bfd,
     assert told(says(snapshot(routed=1), "n2", peers=ended)) == [("warning", found, "n2")]
 
 
+@recorded
 def test_one_session_down_affects_nobody() -> None:
     known = says(snapshot(routed=1), "n2", peers=each_of(state="active", error="wrong AS number"))
     assert told(known) == [("warning", "BgpSessionDown", "n2")]
     assert "wrong AS number" in findings(known)[0].cause
 
 
+@recorded
 def test_a_refused_configuration_explains_the_speaker_that_restarted() -> None:
     known = says(snapshot(), *ALL, config=ConfigStatus(True, True, "bad protocol", ("default",)))
     why = "no configuration could be loaded yet: bad protocol"
@@ -202,6 +210,7 @@ def test_a_refused_configuration_explains_the_speaker_that_restarted() -> None:
     assert "bad protocol" in findings(known)[0].cause
 
 
+@recorded
 def test_no_configuration_is_a_fault_only_once_it_is_needed() -> None:
     fresh = leader_says(says(snapshot(3, 0), *ALL, config=ConfigStatus(False, False)), pools=())
     assert told(fresh) == [("note", "ConfigMissing")]
@@ -210,6 +219,7 @@ def test_no_configuration_is_a_fault_only_once_it_is_needed() -> None:
     assert told(deleted) == [("warning", "ConfigMissing")]
 
 
+@recorded
 @pytest.mark.parametrize(
     ("why", "kind"),
     [
@@ -231,11 +241,13 @@ def test_many_services_of_one_pool_are_one_finding(why, kind) -> None:
     assert overview(known).summary.startswith("Clients of 500 Services are affected")
 
 
+@recorded
 def test_a_pool_that_is_almost_full() -> None:
     assert told(leader_says(snapshot(), pools=(PoolStatus("a", 20, 19, 19),))) == [("note", "PoolAlmostFull")]
     assert told(leader_says(snapshot(), pools=(PoolStatus("a", 1, 1, 1),))) == []
 
 
+@recorded
 def test_without_a_controller_clients_are_affected_once_a_service_waits() -> None:
     known = replace(snapshot(), controllers=())
     assert told(known) == [("warning", "ControllerAbsent")]
@@ -267,6 +279,7 @@ def test_the_lease_may_change_hands_long_after_the_new_pod_was_created(new, old,
     assert told(replace(cluster.snapshot(), controllers=controllers)) == [expected]
 
 
+@recorded
 @pytest.mark.parametrize(
     ("problem", "age_s", "expected"),
     [
@@ -281,6 +294,7 @@ def test_a_new_service_has_time_to_start(problem, age_s, expected) -> None:
     assert told(unserved(snapshot(), problem, "a/b", age_s=age_s)) == [expected]
 
 
+@recorded
 def test_a_service_whose_address_cannot_be_written_names_the_waiting_writes() -> None:
     known = unserved(snapshot(), "noIPAllocated", "a/b")
     (found,) = findings(leader_says(known, waiting_writes=2))
@@ -306,6 +320,7 @@ def test_a_typo_in_a_selector_is_shown_as_a_note_that_nothing_waits_for() -> Non
     assert (seen.addresses[-1].address, seen.addresses[-1].state) == ("198.19.9.9", "unannounced")
 
 
+@recorded
 def test_a_machine_that_answers_for_many_addresses_is_one_finding() -> None:
     claim = ClaimStatus("announcing", "silence", since=ago(600), mac="02:00:00:00:01:08")
     known = says(snapshot(3, 30), *ALL, vips=each_of(claim=claim))
@@ -334,6 +349,7 @@ def test_an_owner_that_does_not_announce(age_s, kind) -> None:
         assert [each.id for each in findings(known)] == [kind]
 
 
+@recorded
 @pytest.mark.parametrize(
     ("age_s", "kinds"),
     [(1, {"AddressMoving", "PodStarting"}), (60, {"AddressNotAnnounced", "SpeakerNotReady"})],
@@ -346,6 +362,7 @@ def test_an_owner_that_has_handed_over_to_leave_is_no_fault_unless_it_is_stuck(a
     assert {each.id for each in findings(known)} == kinds
 
 
+@recorded
 @pytest.mark.parametrize(
     ("known", "kind"),
     [
@@ -359,6 +376,7 @@ def test_what_cannot_be_told(known, kind) -> None:
     assert (overview(known).verdict, told(known)) == ("unknown", [("error", kind)])
 
 
+@recorded
 @pytest.mark.parametrize(
     ("forgotten", "uptime_s", "named"), [(False, 7200, True), (True, 7200, True), (True, 5, False)]
 )
@@ -407,6 +425,7 @@ def test_of_two_pods_on_a_node_the_new_one_counts() -> None:
     assert current_pods([new, old]) == current_pods([old, new]) == [new]
 
 
+@recorded
 def test_a_daemon_set_that_selects_no_node_affects_every_service() -> None:
     nowhere = DaemonSetFacts(name="speaker", created=ago(600))
     known = replace(snapshot(3, 12), speakers=(), table=None, daemon_sets=(nowhere,))
@@ -448,6 +467,7 @@ def test_one_family_of_a_service_may_be_dead() -> None:
         ]
 
 
+@recorded
 def test_a_session_of_another_node_does_not_serve_a_local_service() -> None:
     ingress = ("n1", "n2", "n3", "n4")
     local = AddressStatus("198.19.128.1", ("a/local",), routed=True, nodes=ALL, node_count=4, node_set=0)
@@ -458,18 +478,21 @@ def test_a_session_of_another_node_does_not_serve_a_local_service() -> None:
     assert findings(known)[0].services == ("a/local",)
 
 
+@recorded
 def test_bfd_that_never_came_up_names_its_state_and_port() -> None:
     (found,) = findings(says(snapshot(routed=1), "n1", peers=each_of(bfd="waiting")))
     assert "BFD's state is waiting" in found.cause
     assert "3784" in found.remedy
 
 
+@recorded
 def test_speakers_that_refuse_to_answer_leave_the_verdict_open_unless_a_fault_is_seen() -> None:
     known = speaker(snapshot(3, 12), "n2", "n3", status=None, silence="not shown", refused=True)
     assert (overview(known).verdict, told(known)) == ("unknown", [("warning", "StatusUnavailable")])
     assert overview(unserved(known, "noReadyEndpoint", "a/b")).verdict == "affected"
 
 
+@recorded
 def test_a_controller_that_is_stuck_in_terminating() -> None:
     pod = replace(Cluster().pod("controller", "n1"), ready=False, terminating=True, deleted=ago(600))
     known = replace(snapshot(), controllers=(Controller(pod=pod, silence="refused"),))
@@ -487,6 +510,7 @@ def test_a_pod_that_is_not_scheduled_has_the_node_of_its_affinity() -> None:
     assert [each.node for each in pods] == ["n7", "speaker-x"]
 
 
+@recorded
 @pytest.mark.parametrize(
     ("pod", "uptime_s", "warns"),
     [
@@ -509,6 +533,7 @@ def test_the_start_of_the_run_before_is_read_from_the_pod() -> None:
     assert pod_facts(msgspec.convert(pod, RunningPod), speaker=True).started_before == ago(60)
 
 
+@recorded
 @pytest.mark.parametrize("old_table", [False, True])
 def test_a_failed_request_for_the_table_hides_no_other_finding(old_table) -> None:
     def without_table(known: Snapshot) -> Snapshot:
@@ -522,6 +547,7 @@ def test_a_failed_request_for_the_table_hides_no_other_finding(old_table) -> Non
     assert overview(without_table(snapshot())).verdict == "unknown"
 
 
+@recorded
 @pytest.mark.parametrize(("bgp_only", "severity"), [(False, "error"), (True, "warning")])
 def test_invalid_pools_are_an_error_though_all_addresses_answer(bgp_only, severity):
     config = ConfigStatus(True, True, "overlaps", ("a",), "resources", bgp_only=bgp_only)
@@ -530,6 +556,7 @@ def test_invalid_pools_are_an_error_though_all_addresses_answer(bgp_only, severi
     assert "before" not in found.remedy, "the Pods may have restarted already"
 
 
+@recorded
 def test_bad_annotations_of_pools_and_services_are_findings():
     known = snapshot()
     known = leader_says(known, config=replace(known.leader().config, ignored=("IPAddressPool a: bad",)))

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from speaker.status import ApiStatus, ClaimStatus
 from tests.clusters import Cluster
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import findings
 from vipring.health.checks.addresses import address_rows
 
@@ -46,6 +47,7 @@ def without_api(status):
     return replace(behind(status), api=ApiStatus(connected=False, error="Service: timeout"))
 
 
+@recorded
 @pytest.mark.parametrize(
     ("successor_says", "why"),
     [

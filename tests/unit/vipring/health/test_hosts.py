@@ -6,6 +6,7 @@ from msgspec.structs import replace
 from announcer.relay.messages import OTHER_PROXIES, Reason
 from speaker.status import BlockedStatus, ClaimStatus, Gap, RelayPartStatus, RelayStatus, UnprotectedStatus
 from tests.clusters import Cluster
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import each_of, findings, says, told
 from vipring.health.announcements import announcement
 from vipring.health.checks.environment import STRICT_ARP
@@ -24,6 +25,7 @@ def responder(**fields):
     return lambda before: replace(before, **fields)
 
 
+@recorded
 @pytest.mark.parametrize(
     ("gap", "word", "nodes"),
     [
@@ -80,10 +82,14 @@ def test_another_proxy_is_one_finding(code, mode, severity):
     assert told(says(HEALTHY, OTHER, relay=relay)) == [(severity, "OtherProxy", OTHER)]
 
 
+@recorded
 def test_strict_arp_needs_no_inspection_and_is_told_once():
     known = says(HEALTHY, OTHER, responder=responder(kernel_answers=True))
     inspected = replace(
-        known, inspection=Inspection(kube_proxy=KubeProxy(source="there", ipvs=True, strict_arp=False))
+        known,
+        inspection=Inspection(
+            kube_proxy=KubeProxy(source="ConfigMap kube-system/kube-proxy", ipvs=True, strict_arp=False)
+        ),
     )
     for each in (known, inspected):
         assert [(found.id, found.object) for found in findings(each)] == [("StrictArpOff", f"node {OTHER}")]
@@ -98,6 +104,7 @@ def test_strict_arp_is_checked_if_the_speakers_know(unchecked, answers, expected
     ] == expected
 
 
+@recorded
 def test_an_active_relay_says_nothing_about_strict_arp_in_ipvs_mode():
     relay = RelayStatus("auto", "active", parts={"secondChoice": RelayPartStatus(False, "why", Reason.IPVS)})
     known = says(HEALTHY, *CLUSTER.nodes, relay=relay, responder=responder(kernel_answers=None))
@@ -105,11 +112,13 @@ def test_an_active_relay_says_nothing_about_strict_arp_in_ipvs_mode():
     assert [each.id for each in found] == ["SecondChoiceOff", "ReporterOff", "NotChecked"]
 
 
+@recorded
 def test_an_earlier_speaker_in_ipvs_mode_has_no_relay():
     relay = RelayStatus("auto", "unavailable", "why", reason_code=Reason.IPVS)
     assert told(says(HEALTHY, OTHER, relay=relay)) == [("note", "RelayUnavailable", OTHER)]
 
 
+@recorded
 def test_a_missing_interface_explains_the_silent_owner():
     vips = each_of(announcing=False, claim=ClaimStatus("asking", "linkDown", since=CLUSTER.ago(60)))
     silent = says(HEALTHY, OWNER, vips=vips)
@@ -128,6 +137,7 @@ def test_a_missing_interface_explains_the_silent_owner():
     assert ("ens18" in said, "eth0" in said, "linkDown" in said) == (True, True, False)
 
 
+@recorded
 def test_blocked_pings_name_the_node_at_fault():
     def listing(snapshot, node, *others):
         return says(snapshot, node, ring=replace(HEALTHY.heard()[node].ring, without_echoes=others))
@@ -150,6 +160,7 @@ def test_packet_loss_names_the_node_at_fault_and_blames_no_firewall():
     assert "38 %" in found.cause
 
 
+@recorded
 @pytest.mark.parametrize("reason", ["down", "lost", "rpFilter", "noReturnPath", "ofALaterRelease"])
 def test_an_unusable_interface_is_an_error_only_where_clients_are_sure_to_suffer(reason):
     for node, certain, severity in (
@@ -164,6 +175,7 @@ def test_an_unusable_interface_is_an_error_only_where_clients_are_sure_to_suffer
         assert ("`interfaces`" in found.remedy) is not certain
 
 
+@recorded
 def test_an_unusable_interface_hides_no_other_lost_link():
     blocked = (BlockedStatus("eth0.9", "down", True, (OWNED.address,)),)
     lost = each_of(lost=(f"{OWNED.address}/32", "198.18.9.0/24"))

@@ -4,7 +4,14 @@ import pytest
 
 from cluster.services.inventory import Use
 from cluster.services.uses import Via
-from speaker.status import ApiStatus, BlockedStatus, ResponderStatus, ServiceDiagnosis
+from speaker.status import (
+    ApiStatus,
+    BlockedStatus,
+    RelayPart,
+    RelayPartStatus,
+    ResponderStatus,
+    ServiceDiagnosis,
+)
 from tests.unit.vipring.health.changes import (
     BY_URL,
     MAIL,
@@ -26,7 +33,7 @@ from tests.unit.vipring.health.changes import (
 )
 from tests.unit.vipring.health.snapshots import ago
 from vipring.health.checks import installation, mistakes
-from vipring.health.checks.duplicates import check_duplicates, check_other_classes
+from vipring.health.checks.duplicates import check_clashes, check_duplicates, check_other_classes
 from vipring.health.checks.environment import check_environment
 from vipring.health.checks.interfaces import check_interfaces, check_unusable, unexplained
 from vipring.health.checks.resilience import check_ingress_replicas, check_single_nodes
@@ -185,6 +192,22 @@ def test_without_any_relay_nobody_will_watch_a_tainted_node_of_a_large_cluster()
     )
     (found,) = mistakes.check_taints(cluster({"speakers": (), "nodes": nodes}))
     assert "not every speaker can watch it by ping" in found.cause
+
+
+def test_a_tainted_node_of_a_large_cluster_need_not_be_pinged_yet():
+    nodes = (
+        NodeFacts(name="gpu", taint="gpu:NoSchedule"),
+        *(NodeFacts(name=f"n{number}") for number in range(500)),
+    )
+    avoiding = status("n1,n2,n3", relay__parts={RelayPart.SECOND_CHOICE: RelayPartStatus(True)})
+    (found,) = mistakes.check_taints(cluster(avoiding, {"nodes": nodes}))
+    assert "no speaker pings it yet" in found.cause
+
+
+def test_the_address_of_a_gateway_is_to_be_changed_in_the_gateway():
+    use = Use(service=WEB, address=A, pool="default", via=Via.EXTERNAL_IPS, gateway="edge", holders=(MAIL,))
+    (found,) = check_clashes(cluster(compared(uses=(use,))))
+    assert "take it out of spec.addresses of the Gateway edge" in found.remedy
 
 
 def test_in_two_nodes_each_service_of_an_address_can_depend_on_one():

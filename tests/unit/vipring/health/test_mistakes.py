@@ -17,6 +17,7 @@ from speaker.status import (
     Unready,
 )
 from tests.clusters import ROUTER, snapshot
+from tests.recorded import recorded
 from tests.unit.vipring.fakeapi import PODS, fake_api
 from tests.unit.vipring.health.snapshots import ALL, ago, each_of, findings, leader_says, says, told, unserved
 from vipring.health.checks.mistakes import check_namespaces, check_near_misses, check_taints
@@ -39,6 +40,7 @@ def with_class(known, name):
     return replace(known, controllers=controllers)
 
 
+@recorded
 def test_a_pool_outside_the_subnets_is_a_note_that_the_verdict_mentions():
     row = AddressStatus("192.0.2.1", ("a/b",), "far", elected=True, owner="n1")
     (found,) = (each for each in findings(with_row(snapshot(), row)) if each.id == "PoolOutsideSubnet")
@@ -67,6 +69,7 @@ def test_a_pending_service_of_another_class(ours, service, noted):
     assert (seen.verdict, seen.summary.startswith("All is well")) == ("well", not noted)
 
 
+@recorded
 def test_a_resource_in_another_namespace_explains_only_what_waits_for_it():
     def stray(known, kind):
         return told(
@@ -83,6 +86,7 @@ def test_a_resource_in_another_namespace_explains_only_what_waits_for_it():
     assert stray(empty, "IPAddressPool") == [("error", "WrongNamespace")]
 
 
+@recorded
 @pytest.mark.parametrize(
     ("address", "name"), [("198.18.0.0", "network"), ("198.18.255.255", "broadcast"), ("198.18.7.0", None)]
 )
@@ -94,6 +98,7 @@ def test_the_ends_of_the_subnet_are_no_host_addresses(address, name):
     ] * bool(name)
 
 
+@recorded
 def test_an_external_ip_is_noted_unless_somebody_answers_for_it():
     known = replace(snapshot(), nodes=(NodeFacts(name="n1", address="198.18.0.11", ready="True"),))
     row = known.table.addresses[0]
@@ -106,6 +111,7 @@ def test_an_external_ip_is_noted_unless_somebody_answers_for_it():
     assert having(row.address) == having("198.18.0.11") == having("198.18.9.92", "not/ours") == []
 
 
+@recorded
 def test_an_advertisement_of_an_unknown_pool_is_named_when_a_service_lacks_one():
     def resource(name, **spec):
         return msgspec.convert(
@@ -124,17 +130,20 @@ def test_an_advertisement_of_an_unknown_pool_is_named_when_a_service_lacks_one()
     assert "spec.ipAddressPools" in found.remedy
 
 
+@recorded
 def test_a_service_without_a_selector_is_told_so():
     known = unserved(snapshot(), "noReadyEndpoint", "a/b", endpoints=0)
     (found,) = findings(replace(known, services=tuple(replace(each, selector={}) for each in known.services)))
     assert (found.id, "Add spec.selector" in found.remedy) == ("NoEndpoints", True)
 
 
+@recorded
 def test_a_requested_address_outside_the_pools_has_a_remedy():
     (found,) = findings(leader_says(snapshot(), pending={"a/b": "x"}, pending_codes={"a/b": "notInPool"}))
     assert (found.id, "spec.loadBalancerIP of Service a/b" in found.remedy) == ("ServicePending", True)
 
 
+@recorded
 def test_a_nodes_own_address_cannot_fail_over():
     known = with_row(snapshot(), AddressStatus("198.18.0.12", ("a/b",), "mine", elected=True, owner="n2"))
     (found,) = (each for each in findings(known) if each.id == "NodeAddressInPool")
@@ -209,6 +218,7 @@ def test_which_taint_keeps_a_speaker_away(taint, placement, expected):
     assert node_facts(node, [daemons]).taint == expected
 
 
+@recorded
 def test_a_taint_is_named_before_and_after_it_has_removed_the_speaker():
     def tainted(name, taint="gpu:NoSchedule"):
         return replace(snapshot(), nodes=(NodeFacts(name=name, ready="True", taint=taint),))
@@ -240,6 +250,7 @@ def test_a_node_without_a_speaker_is_told_whether_its_dead_pods_would_be_avoided
     assert expected in found.cause
 
 
+@recorded
 @pytest.mark.parametrize("watched", [True, False, None])
 def test_a_node_that_the_speakers_do_not_select_is_named_only_if_they_cannot_watch_it(watched):
     node = msgspec.convert({"metadata": {"name": "n4"}}, PlacedNode)
@@ -249,6 +260,7 @@ def test_a_node_that_the_speakers_do_not_select_is_named_only_if_they_cannot_wat
     assert found == ([("note", "NodeWithoutSpeaker", "n4")] if watched is False else [])
 
 
+@recorded
 def test_speakers_that_have_started_without_the_api_server_are_an_outage():
     blind = {"ready": False, "not_ready_code": Unready.FIRST_LIST, "api": ApiStatus(False, "refused")}
     seen = overview(says(snapshot(3, 0), *ALL, **blind))

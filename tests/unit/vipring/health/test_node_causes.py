@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from speaker.status import ApiStatus, Unready
 from tests.clusters import snapshot
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import ALL, ago, each_of, findings, says, speaker, told
 
 OLD = "198.18.0.13"
@@ -37,6 +38,7 @@ def test_a_changed_address_is_named_with_the_former_one(known):
     assert known.speakers[2].pod.name in found.remedy
 
 
+@recorded
 def test_a_changed_address_does_not_hide_the_death_of_another_node():
     known = node(snapshot(5, dead=["n3", "n4"]), "n3", address=NEW)
     assert told(known) == [("warning", "NodeDown", "n4"), ("warning", "NodeAddressChanged", "n3")]
@@ -52,6 +54,7 @@ def test_other_differences_between_addresses_are_no_change():
         assert told(known) == [("warning", "NodeDown", "n3")]
 
 
+@recorded
 @pytest.mark.parametrize("code", ["", Unready.FIRST_LIST], ids=["running", "starting"])
 @pytest.mark.parametrize(
     ("now", "shown"),
@@ -66,6 +69,7 @@ def test_a_wrong_clock_is_named_beside_an_error_of_the_api_server(code, now, sho
     assert shown is None or (shown in found.cause and "2026-11-22" in found.cause)
 
 
+@recorded
 def test_a_wrong_clock_on_another_node_is_not_blamed():
     known = says(says(snapshot(), "n2", api=ApiStatus(False, "any text")), "n3", now=ago(-86400))
     assert ["clock" in each.remedy for each in findings(known)] == [False]

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from speaker.ring.unreachable import Reachability
 from speaker.status import ClaimStatus, MemberStatus, OutsiderStatus
 from tests.clusters import Cluster
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import findings, says
 
 
@@ -67,11 +68,13 @@ def test_the_node_in_every_failure_is_named(count, what, kind, words):
     assert (found.id, found.node, found.cause.startswith(words)) == (kind, "n2", True)
 
 
+@recorded
 def test_tcp_tells_the_direction():
     assert "closed into n3" in blaming(5, ("n1", "n3", "tcp"), ("n4", "n3", "tcp"))[0].cause
     assert "closed out of n3" in blaming(5, ("n3", "n1", "tcp"), ("n3", "n4", "tcp"))[0].cause
 
 
+@recorded
 @pytest.mark.parametrize("count", [2, 5])
 @pytest.mark.parametrize("what", ["udp", "tcp", "both", "secret"])
 def test_one_pair_blames_neither_side(count, what):
@@ -79,11 +82,13 @@ def test_one_pair_blames_neither_side(count, what):
     assert (found.node, found.nodes) == ("", ("n1", "n2"))
 
 
+@recorded
 def test_two_nodes_at_fault_are_both_named():
     (found,) = blaming(9, *between(["n2", "n7"], others(9, "n2", "n7"), "udp"))
     assert (found.id, found.nodes) == ("SpeakerUnreachable", ("n2", "n7"))
 
 
+@recorded
 def test_a_partition_names_its_smaller_side_if_it_has_one():
     (found,) = blaming(7, *between(["n1", "n2"], others(7, "n1", "n2"), "both"))
     assert (found.id, found.nodes) == ("RingPartitioned", ("n1", "n2"))
@@ -91,6 +96,7 @@ def test_a_partition_names_its_smaller_side_if_it_has_one():
     assert (found.id, found.nodes) == ("RingPartitioned", ("n1", "n2", "n3", "n4"))
 
 
+@recorded
 def test_another_secret_is_no_closed_port():
     failures = [("n1", "n3", "secret"), ("n2", "n3", "secret"), ("n3", "n4", "both"), ("n3", "n1", "tcp")]
     assert [each.id for each in blaming(4, *failures)] == ["RingSecretMismatch"]
@@ -114,6 +120,7 @@ def test_a_speaker_that_answers_and_is_taken_for_dead_is_cut_off(seconds, expect
     assert [each.node for each in found if each.id == "SpeakerUnreachable"] == expected
 
 
+@recorded
 @pytest.mark.parametrize(
     ("state", "age_s", "kind"),
     [

@@ -12,6 +12,7 @@ from typer.testing import CliRunner
 from chaos import install
 from speaker.status import SegmentStatus
 from tests.clusters import Cluster
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import findings
 from vipring.cli import app
 from vipring.health.checks.datapath import wanted_connections
@@ -77,6 +78,7 @@ def test_an_owner_at_another_site_is_a_warning():
     assert f"no address in {SUBNET}, unlike n1, n2" in only.cause
 
 
+@recorded
 @pytest.mark.parametrize(
     "snapshot",
     [
@@ -118,6 +120,7 @@ def test_hearing_speakers_elsewhere_does_not_count(segments):
     assert [each.id for each in faults(sites(segments=segments))] == ["OwnerOutsideSubnet"]
 
 
+@recorded
 def test_a_single_node_in_the_subnet_has_nobody_to_hear():
     assert [each.id for each in faults(sites(far=("n2", "n3")))] == ["OwnerOutsideSubnet"]
 
@@ -141,6 +144,7 @@ def test_an_unanswered_probe_makes_it_an_error(snapshot, ending, expected):
     assert [(each.id, each.severity) for each in faults(probed(snapshot, **ending))] == expected
 
 
+@recorded
 def test_the_selector_also_excludes_the_next_owners():
     cluster = Cluster(5, 1)
     far = sorted({cluster.rows[0].owner, *cluster.owned[cluster.rows[0].owner][0].ranking})
@@ -148,6 +152,7 @@ def test_the_selector_also_excludes_the_next_owners():
     assert block(only)["nodeSelectors"][0]["matchExpressions"][0]["values"] == far
 
 
+@recorded
 def test_a_site_with_addresses_of_its_own_keeps_them():
     cluster = Cluster(3, 12)
     cluster.rows.append(replace(cluster.rows[0], address="198.19.200.80", owner="n3"))
@@ -161,6 +166,7 @@ def run(*words, objects):
     return done.stdout
 
 
+@recorded
 @pytest.mark.parametrize(("source", "count"), [("resources", 1), ("configmap", 1), ("resources", LISTED + 1)])
 def test_the_remedy_keeps_all_addresses_in_the_subnet(source, count):
     cluster = Cluster(count + 2, 30)
@@ -208,6 +214,7 @@ def test_the_remedy_keeps_all_addresses_in_the_subnet(source, count):
     assert owners() == {"n1", "n2"}
 
 
+@recorded
 def test_a_handover_that_does_not_end_is_no_disagreement():
     cluster = Cluster(3, 1)
     (vip,) = cluster.owned[cluster.rows[0].owner]

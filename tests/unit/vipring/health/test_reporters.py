@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from reporter.status import Obstacle, ObstacleStatus, Oversized
 from speaker.status import RelayNeighbourStatus, RelayPartStatus, RelayStatus, UnprotectedStatus
 from tests.clusters import snapshot
+from tests.recorded import recorded
 from tests.unit.pages import DOCS
 from tests.unit.vipring.health.snapshots import (
     ALL,
@@ -47,6 +48,7 @@ def test_working_reporters_are_no_finding_and_survive_json():
     assert msgspec.json.decode(msgspec.json.encode(WELL), type=Snapshot) == WELL
 
 
+@recorded
 def test_each_obstacle_has_its_own_remedy_and_a_row_in_the_manual():
     remedies = set()
     for code in sorted({*Obstacle, "ofALaterVersion"} - {Obstacle.CANNOT_PUBLISH}):
@@ -61,6 +63,7 @@ def test_each_obstacle_has_its_own_remedy_and_a_row_in_the_manual():
     assert [code for code in Obstacle if f"| `{code}` |" not in (DOCS / "trouble.md").read_text()] == []
 
 
+@recorded
 def test_a_replica_that_cannot_publish_still_marks():
     known = blocked(WELL, *BOTH, code=Obstacle.CANNOT_PUBLISH)
     assert told(known) == [("note", "ResetsUnavailable")]
@@ -91,6 +94,7 @@ def test_a_replica_is_not_blocked_by_lacking_the_quorum_for_a_further_death(code
     assert len(of_kind(known, "ReporterCannotWork")) == 1
 
 
+@recorded
 def test_objects_past_a_limit_are_named_once_in_a_note():
     oversized = (
         Oversized("Namespace", "shop", "too many endpoints"),
@@ -119,11 +123,13 @@ def test_an_unreachable_node_is_a_warning_unless_a_replica_elsewhere_reaches_it(
     assert told(known) == [(severity, "ReporterCannotWork", node)]
 
 
+@recorded
 def test_a_new_replica_is_waited_for():
     known = blocked(WELL, *BOTH, ready=False, pod={"created": ago(5), "changed": ago(5), "ready": False})
     assert (told(known), overview(known).settled) == ([("note", "PodStarting")], False)
 
 
+@recorded
 @pytest.mark.parametrize(("nodes", "severity"), [(["n1"], "note"), (BOTH, "warning")])
 def test_a_pod_that_does_not_run(nodes, severity):
     pod = {"ready": False, "waiting": "CrashLoopBackOff", "restarts": 4}
@@ -132,12 +138,14 @@ def test_a_pod_that_does_not_run(nodes, severity):
     assert "reporter-n1 --previous" in found.remedy
 
 
+@recorded
 @pytest.mark.parametrize(("ready", "severity"), [(True, "note"), (False, "warning")])
 def test_a_pod_that_does_not_answer_may_work_if_it_is_ready(ready, severity):
     known = replica(WELL, *BOTH, pod={"ready": ready}, silence="nothing within 1.5 s")
     assert told(known) == [(severity, "ReporterCannotWork")]
 
 
+@recorded
 def test_replicas_on_one_node_are_a_note_only_if_there_is_another():
     together = replica(WELL, "n2", pod={"node": "n1"})
     (found,) = findings(together)
@@ -156,6 +164,7 @@ def test_no_replica_is_advised_to_leave_the_only_server(servers, notes):
     assert len(findings(replace(together, nodes=nodes))) == notes
 
 
+@recorded
 @pytest.mark.parametrize(("nodes", "expected"), [(1, []), (3, [("note", "ReporterCannotWork")])])
 def test_a_replica_without_a_node_is_a_fault_only_if_one_is_free(nodes, expected):
     known = snapshot(nodes, reporters=["n1"])
@@ -180,6 +189,7 @@ def test_marked_pods_are_named_once_and_not_by_a_replica_that_is_outdated():
     assert overview(replica(blocked(known, "n1", code=Obstacle.API), "n2", marked={})).marked == ()
 
 
+@recorded
 def test_a_reporter_of_another_version_is_named():
     (found,) = findings(replica(WELL, "n1", version="9"))
     assert (found.id, found.object) == ("MixedVersions", "reporter")
@@ -232,12 +242,18 @@ ERROR = [("DeadEndpoints", ("n3",), (WEB,))]
 @pytest.mark.parametrize("routed", [0, 1])
 @pytest.mark.parametrize(
     ("relay", "expected"),
-    [(OFF, ERROR), (IPVS, ERROR), (RelayStatus("auto", "unavailable"), ERROR), (ON, [])],
+    [
+        (OFF, ERROR),
+        (IPVS, ERROR),
+        (RelayStatus("auto", "unavailable", "libnftables is missing"), ERROR),
+        (ON, []),
+    ],
 )
 def test_dead_endpoints_are_an_error_without_the_second_choice(relay, expected, routed):
     assert errors(after_death(relay, routed=routed)) == expected
 
 
+@recorded
 @pytest.mark.parametrize("code", ["CalicoEBPF", "NoKubeProxyRules"])
 def test_without_kube_proxy_status_says_what_a_move_and_a_death_cost(code):
     relay = RelayStatus("auto", "unavailable", "its reason", reason_code=code)
@@ -267,12 +283,14 @@ def test_a_working_relay_avoids_nothing_with_affinity_two_nodes_or_no_neighbour(
     assert errors(two) == [("DeadEndpoints", ("n2",), (WEB,))]
 
 
+@recorded
 def test_a_dead_nodes_only_pod_gets_the_commands_that_replace_it_and_their_condition():
     (found,) = of_kind(after_death(ON, others=0), "DeadEndpoints")
     for words in ("`kubectl cordon n3`", "kubectl delete pod", "only if the node is really off"):
         assert words in found.remedy
 
 
+@recorded
 def test_the_last_survivor_of_three_avoids_nothing():
     dead = ("n2", "n3")
     endpoints = (
@@ -282,6 +300,7 @@ def test_the_last_survivor_of_three_avoids_nothing():
     assert errors(known) == [("DeadEndpoints", dead, (WEB,))]
 
 
+@recorded
 @pytest.mark.parametrize(
     ("port", "protocol", "expected"),
     [(53, "UDP", set()), (443, "UDP", {"FirstDatagramsLost"}), (53, "SCTP", {"DeadEndpoints"})],
@@ -340,6 +359,7 @@ def test_a_mark_excuses_an_endpoint_only_in_a_list_from_before_it():
     assert errors(known) == ERROR
 
 
+@recorded
 def test_spared_endpoints_are_an_error_with_the_reason():
     known = after_death(reporters=BOTH)
     reports = each_of(spared={"volume": 1})(known.reporters[0].status.reports)

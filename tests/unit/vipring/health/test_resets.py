@@ -7,6 +7,7 @@ from announcer.relay.messages import IPVS_MODE, Available, Reason, ResetLimit, U
 from speaker.relay.availability import VERSIONS, Availability
 from speaker.status import BudgetReason, ClientListStatus, RelayPartStatus, RelayStatus, Unready
 from tests.clusters import snapshot
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import ALL, WELL, findings, says, told
 from vipring import __version__
 from vipring.health.catalog import NO_RESETS
@@ -42,6 +43,7 @@ def without_ring(ring):
 ALONE = replace(relay(), resets=RelayPartStatus(False, "a cause of its own", "OfALaterVersion"))
 
 
+@recorded
 @pytest.mark.parametrize(
     ("budget", "cause", "remedy"),
     [
@@ -73,6 +75,7 @@ def test_working_resets_are_no_finding():
     assert [each.resets for each in overview(WELL).speakers] == [""] * 3
 
 
+@recorded
 @pytest.mark.parametrize(
     ("report", "kind", "code"),
     [
@@ -97,6 +100,7 @@ def test_the_finding_of_the_cause_names_this_consequence_too(report, kind, code)
     assert [each.resets for each in overview(asked).speakers] == ["", code, code]
 
 
+@recorded
 def test_a_cause_without_another_finding_is_one_note_that_casts_doubt():
     known = says(says(WELL, "n2", "n3", relay=ALONE), "n1", relay=relay(Reason.CALICO))
     assert told(known) == [("note", "OtherProxy", "n1"), ("note", "ResetsUnavailable", "n2", "n3")]
@@ -110,6 +114,7 @@ def test_a_relay_that_is_turned_off_is_the_users_choice():
     assert told(asked) == [("note", "RelayOff", *ALL)]
 
 
+@recorded
 @pytest.mark.parametrize(
     "known",
     [
@@ -144,6 +149,7 @@ def test_a_limit_is_one_note_that_casts_doubt(limit, asked, named, state):
     assert named in dict(of_node(shown.speakers[1], known, shown).facts)["Resets"]
 
 
+@recorded
 def test_each_limit_has_its_own_note_also_one_of_a_later_release():
     later = replace(relay(), reset_limits={"OfALaterVersion": "a cause of its own"})
     known = says(WELL, "n1", "n2", relay=relay(limits=(ResetLimit.FLOWTABLE, ResetLimit.CILIUM)))

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from speaker.status import PeerStatus
 from tests.clusters import snapshot
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import ALL, ago, says, told
 from vipring.health.catalog import Subject
 from vipring.health.inspection import Inspection
@@ -13,6 +14,7 @@ from vipring.health.subjects import about
 SESSION = PeerStatus("198.18.0.1:179", 64500, 64501, "established", ago(3600), hold_time_s=90)
 
 
+@recorded
 @pytest.mark.parametrize(
     ("fields", "slow"),
     [
@@ -31,6 +33,7 @@ def test_only_doctor_notes_a_peer_that_fails_over_slowly(fields, slow):
     assert told(replace(known, inspection=Inspection())) == [("note", "SlowBgpFailover")] * slow
 
 
+@recorded
 def test_status_and_peers_name_a_router_that_refused_a_restart():
     known = says(snapshot(), "n2", peers=(replace(SESSION, restart_refused=True),))
     assert told(known) == [("note", "RouterRefusesRestart", "n2")]

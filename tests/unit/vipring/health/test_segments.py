@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from speaker.relay.diagnostics.status import of_neighbours
 from speaker.status import Gap, RelayNeighbourStatus, RelayStatus, UnprotectedStatus
 from tests.clusters import Cluster
+from tests.recorded import recorded
 from tests.unit.speaker.relay.common import started
 from tests.unit.vipring.health.snapshots import each_of, findings, says, told
 
@@ -66,6 +67,7 @@ def test_a_node_that_is_alone_is_reported_once():
     assert told(known) == [("note", "AddressUnprotected", "n4")]
 
 
+@recorded
 def test_a_speaker_shows_which_nodes_are_behind_a_router():
     relays = started(4)
     for number in (3, 4):

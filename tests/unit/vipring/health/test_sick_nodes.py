@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from speaker.status import RelayNeighbourStatus, RelayStatus
 from tests.clusters import snapshot
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import each_of, findings, says, speaker, told
 from vipring.health.overview import overview
 
@@ -18,6 +19,7 @@ def pinged(known, **states):
     return says(known, *known.heard(), relay=RelayStatus(mode="auto", state="on", neighbours=neighbours))
 
 
+@recorded
 @pytest.mark.parametrize(("ready", "what"), [("True", "it or its speaker"), ("Unknown", "it")])
 def test_a_booting_or_frozen_node_is_told_from_a_dead_one(ready, what):
     known = pinged(snapshot(5, dead=["n4", "n5"]), n4="silent", n5="alive")
@@ -39,6 +41,7 @@ def node_down(known):
     return found
 
 
+@recorded
 def test_deleting_a_node_is_advised_only_once_it_is_lost_and_only_if_it_is_retired():
     known = snapshot(5, dead=["n4", "n5"], reporters=("n1", "n2"))
     assert "delete" not in node_down(known).remedy
@@ -50,6 +53,7 @@ def test_deleting_a_node_is_advised_only_once_it_is_lost_and_only_if_it_is_retir
     assert node_down(without_reporter).remedy.endswith("will never return, run `kubectl delete node NODE`.")
 
 
+@recorded
 @pytest.mark.parametrize(("stranger", "foreign"), [("g1", True), ("n2", False)])
 def test_a_node_whose_address_another_speaker_has_is_not_called_frozen(stranger, foreign):
     found = node_down(speaker(pinged(snapshot(dead=["n3"]), n3="alive"), "n3", stranger=stranger))
@@ -63,6 +67,7 @@ def test_a_node_that_heavy_loss_has_silenced_is_not_called_frozen():
     assert not any("frozen" in each.cause for each in findings(known))
 
 
+@recorded
 def test_three_reboots_are_named_even_if_one_speaker_saw_fewer():
     twice = ring_says(snapshot(), "n1", "n2", reboots={"n3": 2})
     assert told(twice) == []
@@ -71,6 +76,7 @@ def test_three_reboots_are_named_even_if_one_speaker_saw_fewer():
     assert "a node keeps rebooting" in overview(known).summary
 
 
+@recorded
 def test_delay_is_no_blocked_ping():
     known = ring_says(snapshot(), "n1", round_trip_ms={"n2": 0.4, "n3": 141.2}, without_echoes=("n3",))
     known = ring_says(known, "n3", round_trip_ms={"n1": 139.0, "n2": 140.0}, without_echoes=("n1", "n2"))
@@ -78,6 +84,7 @@ def test_delay_is_no_blocked_ping():
     assert "141 ms" in findings(known)[0].cause
 
 
+@recorded
 @pytest.mark.parametrize(
     ("field", "value", "kind"), [("loss_percent", 96, "PacketLoss"), ("round_trip_ms", 1500, "LongRoundTrip")]
 )
@@ -91,6 +98,7 @@ def test_a_speaker_behind_a_bad_link_needs_no_open_port(field, value, kind):
     assert "7472" not in found.remedy
 
 
+@recorded
 def test_a_node_that_yields_is_named_during_the_loss_and_after_it():
     known = snapshot()
     own = [each for each in known.heard()["n3"].ring.members if each.is_self]
@@ -101,6 +109,7 @@ def test_a_node_that_yields_is_named_during_the_loss_and_after_it():
     assert "the addresses of n3 are left to other nodes" in findings(during)[0].cause
 
 
+@recorded
 @pytest.mark.parametrize(
     ("own", "others", "named", "advice"),
     [
@@ -118,6 +127,7 @@ def test_a_node_whose_gateway_answers_it_well_is_not_to_be_drained(own, others, 
     assert advice in found.remedy
 
 
+@recorded
 def test_a_silent_speaker_is_not_blamed_if_the_others_lose_packets_to_the_gateway():
     known = ring_says(snapshot(), "n1", "n2", loss_percent={"n3": 51}, gateway="lossy")
     (found,) = (

@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from speaker.status import RelayNeighbourStatus, RelayStatus, SpreadStatus, with_neighbours
 from tests.clusters import Cluster
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import findings
 from vipring.health.overview import overview
 
@@ -37,6 +38,7 @@ def test_the_owner_tells_the_shares_on_layer_2():
     assert not_spread(snapshot) == []
 
 
+@recorded
 @pytest.mark.parametrize(
     ("fields", "why"),
     [
@@ -52,6 +54,7 @@ def test_an_owner_that_does_not_spread(fields, why):
     assert OWNED.services[0] in services
 
 
+@recorded
 def test_a_node_that_is_left_out_is_named_once_with_its_own_reason():
     relay = RelayStatus("auto", "unavailable", "kube-proxy runs in IPVS mode")
     own = SpreadStatus((ROUTED.address,), True, not_spread=relay.reason)

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from cluster.errors import ApiError
 from cluster.startfaults import StartEvent
 from tests.clusters import snapshot
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import ALL, ago, findings, speaker, unserved
 from vipring.health.collecting.failures import start_failures
 from vipring.health.collecting.objects import pod_facts
@@ -26,6 +27,7 @@ def not_running(**pod):
     return replace(known, table=None)
 
 
+@recorded
 @pytest.mark.parametrize(
     ("pod", "cause", "remedy"),
     [
@@ -60,6 +62,7 @@ def test_a_pod_that_cannot_start_is_the_only_finding(pod, cause, remedy):
     assert found.remedy.startswith(remedy)
 
 
+@recorded
 @pytest.mark.parametrize(
     ("event", "cause"), [(FORBIDDEN, 'violates PodSecurity "baseline:latest"'), ("", "Pod")]
 )
@@ -114,6 +117,7 @@ def deployment(key, replicas=1, **labels):
     return msgspec.convert({"metadata": {"name": name, "namespace": namespace}, "spec": spec}, Workload)
 
 
+@recorded
 @pytest.mark.parametrize(
     ("deployments", "why"),
     [

@@ -11,6 +11,7 @@ from msgspec.structs import replace
 
 from tests.clusters import ROUTER, snapshot
 from tests.edits import edited
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import diagnosis
 from vipring.doctor.diagnosis import ping_hint
 from vipring.health.checks.datapath import wanted_connections
@@ -203,6 +204,18 @@ CASES = {
         blamed="node n3",
         words=["firewall of n3"],
     ),
+    "BGP address in the client's subnet": Case(
+        BGP,
+        NO_ARP | {"source": "198.19.128.9"},
+        blamed="pool default",
+        words=["on its own segment", "only BGP advertises"],
+    ),
+    "pool outside the subnet, and no ARP answer": Case(
+        OUTSIDE, NO_ARP, blamed="node n3 or the way to it", words=["no subnet of the nodes"]
+    ),
+    "firewall of the owner that resets": Case(
+        LAYER2, REFUSED | {"failing": ()}, blamed="node n3", words=["firewall of n3"]
+    ),
     "hypervisor": Case(LAYER2, NO_ARP, blamed="node n3 or the way to it", words=["hypervisor"]),
     "Wi-Fi": Case(
         edited(LAYER2, {"speakers node=n3 status vips * interfaces": ("wlan0",)}),
@@ -233,6 +246,25 @@ def finding_of(known):
     return only
 
 
+@recorded
+@pytest.mark.parametrize(
+    "name",
+    [
+        "targetPort",
+        "targetPort's name",
+        "application on localhost",
+        "NetworkPolicy that expects the client's address",
+        "NetworkPolicy for only some Pods",
+        "pool outside the subnet",
+        "BGP address in the client's subnet",
+        "source ranges and NAT",
+    ],
+)
+def test_the_whole_advice(name):
+    case = CASES[name]
+    assert finding_of(tried(case.cluster, **case.ending)).object == case.blamed
+
+
 @pytest.mark.parametrize("name", CASES)
 def test_the_likeliest_cause_comes_first_and_fits_on_the_screen(name):
     cluster, ending, what, words = CASES[name]
@@ -242,6 +274,7 @@ def test_the_likeliest_cause_comes_first_and_fits_on_the_screen(name):
     assert len(textwrap.wrap(f"{found.cause} {found.remedy}", 120)) <= 15
 
 
+@recorded
 @pytest.mark.parametrize(
     ("cluster", "ending", "words"),
     [
@@ -257,12 +290,14 @@ def test_a_cause_that_the_evidence_allows_is_listed(cluster, ending, words):
     assert words not in finding_of(tried(LAYER2)).remedy
 
 
+@recorded
 def test_frrs_default_is_not_blamed_for_ibgp():
     internal = edited(BGP, {"speakers * status peers * peer_asn": 64512})
     remedy = finding_of(tried(internal, **unreachable(PEER))).remedy
     assert ("inbound filter" in remedy, "ebgp" in remedy) == (True, False)
 
 
+@recorded
 def test_a_filter_on_the_segment_is_sought_at_the_owner_although_another_node_is_suspected():
     found = finding_of(tried(LAYER2, **NODE_PORTS_WORK | {"failing": ("n2",)}))
     assert found.nodes == ("n2",)
@@ -273,6 +308,7 @@ def test_every_suspect_has_a_remedy():
     assert set(REMEDIES) == set(Suspect)
 
 
+@recorded
 def test_many_services_behind_one_firewall_share_a_finding():
     cluster = edited(snapshot(3, 12), {"services 5 local": True})
     failed = (

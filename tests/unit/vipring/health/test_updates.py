@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from speaker.status import KUBE_PROXY, Unready, WaitStatus
 from tests.clusters import snapshot
+from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import ago, each_of, findings, says, speaker, told
 from vipring.health.collecting.objects import daemon_set_facts
 from vipring.kube.apitypes import Workload
@@ -45,6 +46,7 @@ def test_a_missing_session_stops_the_update_and_keeps_its_own_finding():
     assert ("1 of 3" in found.cause, found.cause.endswith(NO_SESSION)) == (True, True)
 
 
+@recorded
 @pytest.mark.parametrize(
     ("pod", "fields", "words"),
     [
@@ -95,6 +97,7 @@ def test_an_unready_speaker_that_holds_up_no_other(fields):
     assert told(updating(without_session(HEALTHY, "n2"), **fields)) == [("warning", "BgpSessionDown", "n2")]
 
 
+@recorded
 def test_speakers_with_one_reason_share_a_finding():
     known = updating(without_session(without_session(HEALTHY, "n2"), "n3"), updated=2, max_unavailable=2)
     assert [each.nodes for each in stuck(known)] == [("n2", "n3")]

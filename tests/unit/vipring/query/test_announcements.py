@@ -75,13 +75,13 @@ def explain(tmp_path: Path, *pods: FakePod, options: tuple[str, ...] = ()) -> tu
         (
             claim("conflicted", "strangerAnswers"),
             "conflicted",
-            "conflicted: a machine that is not a speaker of this ring answers for it, "
+            "conflicted: a machine that is not a speaker of this ring answers for it; "
             "the speaker's log names its MAC (foreignAnswer)",
         ),
         (
             claim("conflicted", "strangerAnswers", **SINCE, mac="02:00:00:00:00:aa"),
             "conflicted",
-            "conflicted: a machine that is not a speaker of this ring answers for it, answered by MAC 02:00:00:00:00:aa, "
+            "conflicted: a machine that is not a speaker of this ring answers for it with MAC 02:00:00:00:00:aa, "
             "since 2026-11-22 10:00:04.250 UTC\n",
         ),
         (claim("announcing", "silence"), "notYet", "not yet"),
