@@ -180,9 +180,10 @@ CONTROLS = {
         "kernels/test_kernels.py::test_case[5.10-loading_cases-four_rule_sets]",
         (
             "announcer/relay/table.py",
-            "if self._tee else text)",
+            "nftables.run_script(text)",
             # The egress hook came with Linux 5.16.
-            'if self._tee else text + "table netdev t { chain c { type filter hook egress device lo priority 0; }; }")',
+            'nftables.run_script(text + "table netdev t { '
+            'chain c { type filter hook egress device lo priority 0; }; }")',
         ),
         (r"spreading=False: Unavailable\(.*",),
         slow_s=60,
