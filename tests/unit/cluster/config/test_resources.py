@@ -202,7 +202,7 @@ def test_the_manual_has_every_field_of_both_generations():
     keys = set(fields(inspect.type_info(schema.RawConfig)))
     assert len(names | keys) > 80
     assert not names - set(re.findall(r"[\w-]+", PAGE.read_text().partition("## Errors")[0]))
-    config_map = (PAGE.parent / "reference/configmap.md").read_text().partition("## When both")[0]
+    config_map = (PAGE.parent / "configmap.md").read_text().partition("## When both")[0]
     assert not keys - set(re.findall(r"[\w-]+", config_map))
 
 
