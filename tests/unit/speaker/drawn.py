@@ -49,6 +49,7 @@ class DrawnCluster:
         print(f"The cluster of seed {seed}")
         self.rng = Random(seed)
         self.deciders = {node: Decider(node=node, order=Order.CURRENT) for node in NODES}
+        self.local_chance = self.rng.choice([0.0, 0.4, 0.7])
         self.racks = {}
         self.cordoned = set()
         self.services = {}
@@ -148,7 +149,7 @@ class DrawnCluster:
         service = Workload(
             address=self.rng.choice(self.addresses),
             tier=self.rng.choice(TIERS),
-            local=self.rng.random() < 0.4,
+            local=self.rng.random() < self.local_chance,
             ready=ready,
             starting=self._some_nodes(0.2) - ready,
         )

@@ -19,7 +19,7 @@ class Sharing(DrawnCluster):
     addresses = (SHARED, SHARED, SHARED, OTHER)
 
     def draw_advertisements(self):
-        for _ in range(self.rng.randint(1, 4)):
+        for _ in range(self.rng.randint(2, 5)):
             limits = {
                 "node_selectors": selectors("rack", self.rng.choice([None, "a", "b"])),
                 "service_selectors": selectors("tier", self.rng.choice([None, "gold", "silver"])),

@@ -102,3 +102,20 @@ def test_a_former_member_is_left_out_only_while_it_is_unreachable(spread):
                 bench.check_groups(unreachable)
             tried += 1
     assert tried
+
+
+def test_packets_are_held_while_a_silent_former_member_may_return():
+    bench = Moving(chosen_seed(), spread=False)
+    tried = 0
+    for _ in range(STEPS):
+        bench.change_something()
+        for address in bench.receivers:
+            for node in sorted(bench.former_members(address) - {"n1"})[:1]:
+                bench.lose(node, awaited=[node])
+                bench.settle()
+                assert bench.planner.awaited(address) == {node}
+                bench.lose()
+                bench.settle()
+                assert bench.planner.awaited(address) == set()
+                tried += 1
+    assert tried
