@@ -209,11 +209,10 @@ class _Planner:
             kind = tuple(selecting.selecting(decider.node_object(node).metadata.labels))
             alike[node] = kinds.setdefault(kind, node)
         addresses = sorted(filter(decider.goes_everywhere, decider.in_use()), key=by_number)
-        widest = {
-            version: bits
-            - min((advertisement.length(version) for advertisement in self._advertisements), default=bits)
-            for version, bits in ((4, 32), (6, 128))
-        }
+        widest = {}
+        for version, bits in ((4, 32), (6, 128)):
+            lengths = (advertisement.length(version) for advertisement in self._advertisements)
+            widest[version] = bits - min(lengths, default=bits)
         for _, block in groupby(
             addresses, lambda address: (address.version, int(address) >> widest[address.version])
         ):

@@ -93,7 +93,9 @@ class PeerSessions:
         ended = bool(gone)
         for name, peer in wanted.items():
             router = self.by_name.get(name)
-            reconfigured = router is not None and router.try_reconfigure(peer)
+            reconfigured = False
+            if router is not None:
+                reconfigured = router.try_reconfigure(peer)
             if router is None or not reconfigured:
                 if router is not None:
                     router.stop(cease(Cease.CONFIGURATION_CHANGED))

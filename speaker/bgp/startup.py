@@ -76,7 +76,7 @@ class StartupCheck(ReadinessCheck):
 
     @override
     def why_not_ready(self) -> NotReady | None:
-        """Return why BGP keeps this speaker unready, or None once the check has passed."""
+        """Return why BGP keeps this speaker unready, or None once the check has passed. A pass is final."""
         self._pass_if_met()
         if self._passed:
             return None

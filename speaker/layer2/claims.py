@@ -271,9 +271,15 @@ class Claims:
             self._locate([view])
         else:
             self._lose([view.name])
-        (self._plain.add if is_other and not takes_part else self._plain.discard)(view.name)
+        if is_other and not takes_part:
+            self._plain.add(view.name)
+        else:
+            self._plain.discard(view.name)
         if takes_part != (view.name in self._ours):
-            (self._ours.add if takes_part else self._ours.discard)(view.name)
+            if takes_part:
+                self._ours.add(view.name)
+            else:
+                self._ours.discard(view.name)
             left = view.state is MemberState.LEFT
             self._responder.set_members([view.name], alive=takes_part, left=left)
         ineligible = _ineligible(view, self._version) if takes_part else None

@@ -63,7 +63,10 @@ class SpeakerPods:
     def set_node(self, node: Node) -> None:
         """A node appeared or changed."""
         self._deleted.discard(node.metadata.name)
-        (self._silent.add if node.silent else self._silent.discard)(node.metadata.name)
+        if node.silent:
+            self._silent.add(node.metadata.name)
+        else:
+            self._silent.discard(node.metadata.name)
 
     def remove_node(self, name: str) -> None:
         """Handle a Node's deletion. An unreachable node is remembered as such while its speaker Pod is listed."""
