@@ -1,12 +1,11 @@
-"""A pytest plugin that compares what a test passes to `record` with a file (docs/internals/testing.md#recorded-outputs).
+"""A pytest plugin that compares what a test records with a file (docs/internals/testing.md#recorded-outputs).
 
 The outputs of FOLDER/test_NAME.py are in FOLDER/recorded/NAME.txt, under a heading for each test.
 """
 
-import difflib
 import functools
 import re
-from collections.abc import Callable, Generator, Iterable, Sequence
+from collections.abc import Callable, Generator, Iterable
 from pathlib import Path
 
 import pytest
@@ -22,24 +21,6 @@ _tests: dict[Path, set[str]] = {}
 def record(*values: object) -> None:
     """Add values to the output of the running test. They must not depend on a seed, the clock or the machine."""
     _lines.extend(line.rstrip() for value in values for line in str(value).splitlines())
-
-
-def record_change(title: str, before: Sequence[str], after: Iterable[str]) -> None:
-    """Record only the lines that differ. Those that have gone are cut short, because another test records them."""
-    after = list(after)
-    changes = []
-    if after == before:
-        return
-    for kind, first, last, start, end in difflib.SequenceMatcher(
-        None, before, after, autojunk=False
-    ).get_opcodes():
-        if kind != "equal":
-            gone = [f"- {line[:40]}" for line in before[first:last]] if last - first != end - start else []
-            changes += [*gone, *(f"+ {line}".rstrip() for line in after[start:end])]
-    if changes:
-        # Cases of one test often change the same lines.
-        new = [line for line in changes if line not in _lines]
-        record(f"{title} {len(changes)} changes", *new)
 
 
 def recording(function: Callable, describe: Callable) -> Callable:

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-SHORTENED = re.compile(r"^.*(?:…|… [0-9a-f]{8})$", re.MULTILINE)
-"""Matches a line that is cut off, or that ends in a checksum."""
+SHORTENED = re.compile(r"^.*(?:…|… [0-9a-f]{8}|: \d+ changes)$", re.MULTILINE)
+"""Matches a line that is cut off, that ends in a checksum, or that only counts the changes to another output."""
 ECHO = """
 import pytest
 from tests.recorded import record
