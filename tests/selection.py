@@ -36,13 +36,14 @@ SYSTEM_FOLDERS = ("chart", "contract", "lab", "interop", "kube", "kernels")
 MAIN = (
     "tests/unit/reporter/test_main.py",
     "tests/unit/speaker/relay/test_shell.py",
+    "tests/simulation/options",
     "tests/lab/test_relay_rules.py",
     "tests/lab/test_responder.py",
     "tests/lab/test_ping.py",
     "tests/lab/test_failover_time.py",
     "tests/lab/test_scenarios.py::test_scenario[restart-speaker]",
 )
-"""The files and tests that a plain `make test` runs beside the stage check, except those marked slow or heavy.
+"""The folders, files and tests that a plain `make test` runs beside the stage check, except those marked slow or heavy.
 
 They may need only the packages of `tools/setup-tools.sh main`. Every other test belongs to `make test-extended`.
 """
@@ -98,8 +99,11 @@ def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool 
     """The main suite's later stages lie in a few files. Importing all others would take longer than some of them."""
     if config.option.suite != "main" or config.option.stage in (None, "check"):
         return None
-    files = (TESTS.parent / name.partition("::")[0] for name in MAIN)
-    return None if any(file.is_relative_to(collection_path) for file in files) else True
+    paths = (TESTS.parent / name.partition("::")[0] for name in MAIN)
+    wanted = any(
+        path.is_relative_to(collection_path) or collection_path.is_relative_to(path) for path in paths
+    )
+    return None if wanted else True
 
 
 def pytest_itemcollected(item: pytest.Item) -> None:
@@ -142,7 +146,8 @@ def _stage(item: pytest.Item) -> str:
 def _suite(item: pytest.Item) -> str:
     if item.get_closest_marker("slow") or item.get_closest_marker("heavy"):
         return "extended"
-    listed = item.nodeid in MAIN or item.nodeid.partition("::")[0] in MAIN
+    file = item.nodeid.partition("::")[0]
+    listed = item.nodeid in MAIN or file in MAIN or file.rpartition("/")[0] in MAIN
     return "main" if listed or _stage(item) == "check" else "extended"
 
 

@@ -5,7 +5,8 @@ from __future__ import annotations
 import asyncio
 import selectors
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from unittest.mock import patch
 
 import anyio
@@ -28,8 +29,15 @@ class _Jumping(selectors.DefaultSelector):
         return ready
 
 
-def run_virtually(main: Callable[[], Awaitable[None]]) -> None:
-    """Run `main` with a `time.monotonic` that only the event loop moves."""
+@contextmanager
+def virtual_time() -> Iterator[dict[str, object]]:
+    """Give anyio's backend options for one event loop, which alone moves `time.monotonic` meanwhile."""
     selector = _Jumping()
     with patch.object(time, "monotonic", lambda: selector.now):
-        anyio.run(main, backend_options={"loop_factory": lambda: asyncio.SelectorEventLoop(selector)})
+        yield {"loop_factory": lambda: asyncio.SelectorEventLoop(selector)}
+
+
+def run_virtually(main: Callable[[], Awaitable[None]]) -> None:
+    """Run `main` with a `time.monotonic` that only the event loop moves."""
+    with virtual_time() as options:
+        anyio.run(main, backend_options=options)

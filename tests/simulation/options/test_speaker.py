@@ -1,0 +1,250 @@
+"""Each option of `vipring speaker` that changes what the speaker does, from the command line to that change."""
+
+import anyio
+import pytest
+
+from announcer.layer2.messages import Introduce, LimitArp, Pace, RepeatEvery
+from announcer.layer2.segment.gatewayloss import GatewayPath
+from announcer.relay import messages as relay
+from gossip.config import SwimConfig
+from gossip.shell import Ring
+from speaker.decide.views import EXCLUDE_LABEL
+from speaker.main import HANDOVER_S, LIMITED_HANDOVER_S
+from speaker.options import DEFAULT_RING_PORT
+from tests.simulation.options.cluster import API_PORT, POOL, VIP
+from tests.simulation.options.router import ibgp_router
+
+pytestmark = pytest.mark.system
+
+TWO_NODES = ("n1", "n2")
+
+
+@pytest.fixture(autouse=True)
+async def _one_service(cluster):
+    cluster.add_pool()
+    cluster.add_service("web", VIP)
+
+
+async def lone_speaker(cluster, *flags, env=None):
+    return (await cluster.start_speakers(*flags, nodes=["n1"], env=env))["n1"]
+
+
+async def owner_and_other(cluster, *flags):
+    """Start two speakers. The first one that is returned owns the address."""
+    speakers = await cluster.start_speakers(*flags, nodes=TWO_NODES)
+    await cluster.until(cluster.owners)
+    (owner,) = cluster.owners()
+    return speakers.pop(owner), *speakers.values()
+
+
+async def seconds_until(cluster, condition):
+    began = anyio.current_time()
+    assert await cluster.within(60, condition, poll_s=0.02)
+    return anyio.current_time() - began
+
+
+# What is announced, and by whom
+
+
+async def test_a_speaker_with_a_class_announces_only_the_services_of_that_class(cluster):
+    cluster.add_service("classed", "198.18.1.2", loadBalancerClass="example.org/lb")
+    speaker = await lone_speaker(cluster, "--lb-class=example.org/lb")
+    assert speaker.arp.owned == {"198.18.1.2"}
+
+
+async def test_the_configmap_is_the_one_that_the_flags_name(cluster):
+    cluster.allow_everywhere("speaker")
+    pools = "address-pools: [{name: own, protocol: layer2, addresses: [198.18.2.0/28]}]"
+    cluster.put("ConfigMap", "default/own", data={"config": pools})
+    cluster.add_service("other", "198.18.2.1")
+    speaker = await lone_speaker(cluster, "--namespace=default", "--config=own")
+    assert speaker.arp.owned == {"198.18.2.1"}
+
+
+@pytest.mark.parametrize(("value", "announces"), [("false", False), ("true", True)])
+async def test_a_node_with_the_exclude_label_announces_only_with_the_flag(cluster, value, announces):
+    cluster.put("Node", "n1", metadata={"labels": {EXCLUDE_LABEL: ""}})
+    speaker = await lone_speaker(cluster, f"--ignore-exclude-lb={value}")
+    assert bool(speaker.arp.owned) is announces
+
+
+@pytest.mark.parametrize(("value", "excluded"), [("true", True), ("always", False)])
+async def test_beside_a_metallb_that_heeds_the_exclude_label_only_always_ignores_it(cluster, value, excluded):
+    cluster.put("Node", "n1", metadata={"labels": {EXCLUDE_LABEL: ""}})
+    address = cluster.addresses["n2"]
+    labels = {"app": "metallb", "component": "speaker"}
+    cluster.add_pod(
+        "old", "n2", address, {"labels": labels}, [{"name": "speaker", "image": "metallb/speaker:v0.14.9"}]
+    )
+    bind = (address, DEFAULT_RING_PORT)
+    async with Ring(name="n2", bind=bind, advertise=None, keyring=None, config=SwimConfig.lan(), meta=b""):
+        speaker = await lone_speaker(cluster, "--insecure-ring", f"--ignore-exclude-lb={value}")
+        (shown,) = (await speaker.status())["vips"]
+    assert ("n1" in shown["excluded"]) is excluded
+
+
+@pytest.mark.parametrize(("flags", "moves"), [(["--cordon-is-maintenance"], True), ([], False)], ids=str)
+async def test_a_cordon_moves_the_address_only_with_the_flag(cluster, flags, moves):
+    owner, other = await owner_and_other(cluster, *flags)
+    cluster.put("Node", owner.node, spec={"unschedulable": True})
+    assert await cluster.within(5, lambda: cluster.owners() == [other.node]) is moves
+
+
+async def test_the_order_of_metallb_09_is_taken_on_request(cluster):
+    speaker = await lone_speaker(cluster, "--order=v0.9")
+    assert (await speaker.status())["ring"]["order"] == "v0.9"
+
+
+@pytest.mark.parametrize(("flags", "moves"), [([], True), (["--yield-on-loss=false"], False)], ids=str)
+async def test_the_address_leaves_a_lossy_link_unless_that_is_turned_off(cluster, flags, moves):
+    speakers = await cluster.start_speakers(*flags)
+    (owner,) = cluster.owners()
+    cluster.lossy.add(owner)
+    speakers[owner].arp.gateway = GatewayPath.LOSSY
+    assert await cluster.within(20, lambda: speakers[owner].logged("lossYieldStarted")) is moves
+    assert await cluster.within(1, lambda: cluster.owners() not in ([], [owner])) is moves
+
+
+# The responders
+
+
+async def test_both_responders_get_the_pace_and_the_arp_responder_the_switchs_limit(cluster):
+    cluster.add_pool(POOL, "2001:2::100/124")
+    speaker = await lone_speaker(
+        cluster, "--gratuitous-rate=500", "--gratuitous-arp-interval=30", "--arp-limit=15"
+    )
+    for responder in (speaker.arp, speaker.ndp):
+        assert [command.frames_per_s for command in responder.got(Pace)] == [500]
+        assert [command.interval_s for command in responder.got(RepeatEvery)] == [30]
+    assert [command.frames_per_s for command in speaker.arp.got(LimitArp)] == [15]
+
+
+@pytest.mark.parametrize(
+    ("flags", "wait_s"), [([], HANDOVER_S), (["--arp-limit=15"], LIMITED_HANDOVER_S)], ids=str
+)
+async def test_under_an_arp_limit_a_leaving_speaker_waits_longer_for_its_successor(cluster, flags, wait_s):
+    owner, _ = await owner_and_other(cluster, *flags)
+    began = anyio.current_time()
+    await owner.terminate()
+    assert wait_s < anyio.current_time() - began < wait_s + 2
+
+
+# The ring
+
+
+@pytest.mark.parametrize(
+    ("flags", "least_s", "most_s"),
+    [
+        ([], 0.25, 0.7),
+        (["--failure-detection=quick"], 0.0, 0.25),
+        (["--fast-lane-misses=10"], 0.7, 2),
+        (["--fast-lane-pace=400ms"], 0.7, 3),
+        (["--fast-lane=off"], 3, 12),
+        (["--ml-wan-config"], 12, 60),
+    ],
+    ids=str,
+)
+async def test_the_flags_decide_how_soon_a_dead_owner_is_replaced(cluster, flags, least_s, most_s):
+    owner, other = await owner_and_other(cluster, *flags)
+    await anyio.sleep(3)
+    cluster.cut_power(owner.node)
+    assert least_s < await seconds_until(cluster, lambda: other.arp.owned) < most_s
+
+
+async def test_only_speakers_with_the_same_secret_form_a_ring(cluster):
+    """n1 reads the secret from its file."""
+    from_file = cluster.start("speaker", node="n1")
+    from_variable = cluster.start("speaker", node="n2", env={"METALLB_ML_SECRET_KEY": "the ring's secret"})
+    insecure = cluster.start("speaker", "--insecure-ring", node="n3")
+    await cluster.until(lambda: all(speaker.logged("ringJoined") for speaker in cluster.processes))
+    rings = [(await speaker.status())["ring"] for speaker in (from_file, from_variable, insecure)]
+    assert [(ring["encrypted"], ring["alive"]) for ring in rings] == [(True, 2), (True, 2), (False, 1)]
+    assert [bool(speaker.arp.got(Introduce)[-1].keys) for speaker in (from_file, insecure)] == [True, False]
+
+
+async def test_the_ring_has_the_port_and_the_configuration_file_that_the_flags_name(cluster, tmp_path):
+    (tmp_path / "ring.json").write_text('{"GossipVerifyIncoming": false}')
+    speaker = await lone_speaker(cluster, "--ml-bindport=7000", f"--ml-config={tmp_path / 'ring.json'}")
+    ring = (await speaker.status())["ring"]
+    assert [member["port"] for member in ring["members"]] == [7000]
+    assert ring["encrypted"] is False
+
+
+async def test_without_the_rings_address_a_speaker_works_without_a_ring(cluster):
+    for node in ("n2", "n3"):
+        cluster.delete("Node", node)
+    speaker = await lone_speaker(cluster, env={"METALLB_ML_BIND_ADDR": ""})
+    assert (await speaker.status())["ring"]["enabled"] is False
+    assert speaker.arp.owned == {VIP}
+
+
+# The relay
+
+
+@pytest.mark.parametrize(("flags", "relays"), [([], True), (["--relay=off"], False)], ids=str)
+async def test_the_relay_writes_rules_or_removes_them(cluster, flags, relays):
+    speaker = await lone_speaker(cluster, *flags)
+    assert bool(speaker.relay.got(relay.ServiceAddress)) is relays
+    assert bool(speaker.relay.got(relay.Remove)) is not relays
+
+
+@pytest.mark.parametrize(("mode", "ready"), [("auto", True), ("on", False)])
+async def test_without_net_admin_a_speaker_is_ready_unless_it_must_relay(cluster, mode, ready):
+    speaker = cluster.start("speaker", env={"VIPRING_RELAY": mode}, net_admin=False)
+    await cluster.until(cluster.owners)
+    assert await speaker.is_ready() is ready
+
+
+@pytest.mark.parametrize(("flags", "grace_s"), [([], 5), (["--connection-grace-period=12s"], 12)], ids=str)
+async def test_a_dead_owners_idle_clients_are_reset_after_the_grace_period(cluster, flags, grace_s):
+    owner, other = await owner_and_other(cluster, *flags)
+    cluster.cut_power(owner.node)
+    assert await seconds_until(cluster, lambda: other.relay.got(relay.ProbeClients)) == pytest.approx(
+        grace_s, abs=1
+    )
+    assert (await other.get("/members")).json()["grace_s"] == grace_s
+
+
+@pytest.mark.parametrize(("flags", "listed"), [([], True), (["--reset-idle-clients=false"], False)], ids=str)
+async def test_clients_are_listed_unless_idle_ones_are_not_to_be_reset(cluster, flags, listed):
+    speaker = await lone_speaker(cluster, *flags)
+    assert bool(speaker.relay.got(relay.ClientList)) is listed
+
+
+@pytest.mark.parametrize(("flags", "resets"), [(["--reset-connections"], True), ([], False)], ids=str)
+async def test_connections_to_a_dead_api_server_are_reset_only_with_the_flag(cluster, flags, resets):
+    # No connection to a loopback address is ever reset, so the server has another.
+    server = {"type": "ExternalIP", "address": "198.19.2.200"}
+    cluster.put(
+        "Node", "n3", status={"addresses": [*cluster.find("Node", "n3")["status"]["addresses"], server]}
+    )
+    cluster.put("EndpointSlice", "default/kubernetes", endpoints=[{"addresses": [server["address"]]}])
+    speakers = await cluster.start_speakers(*flags)
+    cluster.cut_power("n3")
+
+    def reset_ports():
+        return {command.port for command in speakers["n1"].relay.got(relay.ResetConnections)}
+
+    assert await cluster.within(10, lambda: reset_ports() == {API_PORT}) is resets
+    assert (await speakers["n1"].get("/members")).json()["resets"] is resets
+
+
+# BGP
+
+
+async def test_an_ibgp_router_gets_the_default_local_pref(cluster):
+    async with ibgp_router(cluster) as router:
+        cluster.start("speaker", "--default-local-pref=150")
+        await cluster.until(router.local_prefs)
+    assert router.local_prefs() == {150}
+
+
+async def test_a_speaker_that_lacks_anothers_session_is_ready_only_with_the_flag(cluster):
+    async with ibgp_router(cluster) as router:
+        await lone_speaker(cluster)
+        await cluster.until(router.local_prefs)
+        router.accepts = False
+        usual = cluster.start("speaker", node="n2")
+        flagged = cluster.start("speaker", "--ready-without-bgp", node="n3")
+        await cluster.until(lambda: usual.logged("readinessWaitsForBgp"))
+        assert [await usual.is_ready(), await flagged.is_ready()] == [False, True]
