@@ -13,6 +13,7 @@ import pytest
 from anyio.from_thread import start_blocking_portal
 
 from chaos.lab.kubernetes.plane import HOUSEKEEPING, ControlPlane
+from chaos.lab.pods import images
 from tests.chart.helm import CHART, MANIFESTS, NAMESPACE, Helm
 from tests.contract.kubectl import Kubectl
 from tests.kube import metallb_chart
@@ -54,12 +55,11 @@ class Shell:
 
     def attempt(self, command: str, **variables: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
-            ["bash", "-ec", f"{command}\nenv -0 > {self.directory}/variables"],
+            ["timeout", str(DEADLINE_S), "bash", "-ec", f"{command}\nenv -0 > {self.directory}/variables"],
             cwd=self.directory,
             env=self.variables | variables,
             capture_output=True,
             text=True,
-            timeout=DEADLINE_S,
             check=False,
         )
 
@@ -110,7 +110,9 @@ def plane(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
 
 
 @pytest.fixture(params=[("registry", "helm4"), ("checkout", "helm3")], ids=lambda case: case[0])
-def shell(request: pytest.FixtureRequest, plane: ControlPlane, jobs, tmp_path: Path) -> Iterator[Shell]:
+def shell(
+    request: pytest.FixtureRequest, plane: ControlPlane, jobs, tmp_path: Path, monkeypatch
+) -> Iterator[Shell]:
     """A shell that has the chart from one source, and the variables for a new installation."""
     source, version = request.param
     found = Shell(Helm(version, tmp_path, plane.kubeconfig), tmp_path)
@@ -120,6 +122,8 @@ def shell(request: pytest.FixtureRequest, plane: ControlPlane, jobs, tmp_path: P
         return
     server = registry(tmp_path / "registry", secure=True)
     with start_blocking_portal() as portal, portal.wrap_async_context_manager(server) as running:
+        # The hook's Job names the registry's image, for which the checkout's code stands in.
+        monkeypatch.setattr(images, "_OWN", (f"{running.host}/you/vipring:v{__version__}",))
         export, login = commands("install", "Push the image and the chart")
         found.run(
             f"export SSL_CERT_DIR={running.authorities}",
