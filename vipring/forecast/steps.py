@@ -234,7 +234,7 @@ class Steps:
         }
         patch = _json({"spec": {"template": {"spec": {"topologySpreadConstraints": [constraint]}}}})
         text = f"Put the Pods of the {name} on different nodes. This restarts them."
-        step = self._patch("spread", name, text, "the constraint of docs/recommended.md", "-p", patch)
+        step = self._patch("spread", name, text, "the constraint of docs/guide/websites.md", "-p", patch)
         return replace(step, nodes=after)
 
     def opt_in(self, backend: Backend, pod: Endpoint) -> Step | None:
