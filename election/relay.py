@@ -222,11 +222,13 @@ class Shortlist:
         return self._exhaustive or _ranked(rule, (*self._ranked[-1:], node))[0] == node
 
     def leaving(self, nodes: frozenset[str]) -> frozenset[str]:
-        """Return the nodes that may announce the address, and that an `update` to the set `nodes` would remove.
+        """Return the nodes that may have connections, and that an `update` to the set `nodes` would remove.
 
-        The result is not limited to members of the relay group.
+        Those are the nodes that may announce the address, even outside the relay group, and its former owners.
         """
-        return self._rule.candidates_among(_difference(self._nodes, nodes)[0])
+        removed, _ = _difference(self._nodes, nodes)
+        candidates = self._rule.candidates_among(removed)
+        return candidates | removed.intersection(self._former) if self._former else candidates
 
     def _length(self) -> int:
         """Return how many top-ranked nodes form the relay group, at most LARGE.

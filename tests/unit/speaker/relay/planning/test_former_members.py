@@ -104,8 +104,9 @@ def test_a_former_member_is_left_out_only_while_it_is_unreachable(spread):
     assert tried
 
 
-def test_packets_are_held_while_a_silent_former_member_may_return():
-    bench = Moving(chosen_seed(), spread=False)
+@pytest.mark.parametrize("spread", [False, True], ids=["not spread", "spread"])
+def test_packets_are_held_while_a_silent_former_member_may_return(spread):
+    bench = Moving(chosen_seed(), spread=spread)
     tried = 0
     for _ in range(STEPS):
         bench.change_something()
