@@ -40,7 +40,7 @@ class ClusterApi(ThreadingHTTPServer):
 
     def __init__(self, cluster: Cluster, directory: Path):
         super().__init__(("127.0.0.1", 0), _Handler)
-        certificate = make_certificate(["127.0.0.1"], datetime.now(UTC))
+        certificate = make_certificate(["127.0.0.1", "kubernetes.default.svc"], datetime.now(UTC))
         self.socket = certificate.context().wrap_socket(
             self.socket, server_side=True, do_handshake_on_connect=False
         )

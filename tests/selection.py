@@ -36,6 +36,7 @@ SYSTEM_FOLDERS = ("chart", "contract", "lab", "interop", "kube", "kernels")
 MAIN = (
     "tests/unit/reporter/test_main.py",
     "tests/unit/speaker/relay/test_shell.py",
+    "tests/unit/vipring/doctor/test_api_address.py",
     "tests/simulation/options",
     "tests/lab/test_relay_rules.py",
     "tests/lab/test_responder.py",

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.chart.helm import CHART, VALUES, container, hook_job, objects
+from tests.chart.helm import CHART, VALUES, container, hook_job, objects, pod
 from tests.chart.rendered import rights
 
 PROMETHEUS = {"serviceAccount": "scraper", "namespace": "monitoring"}
@@ -47,6 +47,13 @@ def test_a_switch_changes_an_object_other_than_the_hooks_job(helm, key):
 def test_a_low_memory_limit_is_raised_unless_that_is_turned_off(helm, raised, limit):
     found = helm.render(NEEDS["raiseMemoryLimits"] | {"raiseMemoryLimits": raised})
     assert container(found, "speaker")["resources"]["limits"] == {"memory": limit}
+
+
+@pytest.mark.parametrize("part", ["speaker", "controller", "reporter"])
+def test_an_account_that_exists_already_is_used_and_not_created(helm, part):
+    found = helm.render({part: {"enabled": True, "serviceAccount": {"create": False, "name": "own"}}})
+    assert pod(found, part)["serviceAccountName"] == "own"
+    assert "ServiceAccount/own" not in found
 
 
 def test_the_hook_may_list_the_namespaces_limits_on_request(helm):

@@ -97,18 +97,16 @@ async def test_a_standby_takes_over_within_twelve_seconds_only_with_the_flag(clu
     assert await cluster.within(12, lambda: standby.logged("atWork")) is in_time
 
 
-@pytest.mark.parametrize(("flags", "moves"), [([FLAG], True), ([], False)], ids=["with", "without"])
-async def test_the_address_leaves_a_node_whose_server_is_not_ready(cluster, flags, moves):
+async def test_the_address_leaves_a_node_whose_server_is_not_ready(cluster):
     cluster.set_api_servers(NODES[:2])
     cluster.start("controller", FLAG)
-    speakers = await cluster.start_speakers(*flags, nodes=NODES[:2])
+    speakers = await cluster.start_speakers(FLAG, nodes=NODES[:2])
     await cluster.until(cluster.owners)
     (sick,) = cluster.owners()
     (healthy,) = speakers.keys() - {sick}
 
     cluster.api.sick.add(cluster.addresses[sick])
-    assert await cluster.within(10, lambda: cluster.owners() == [healthy]) is moves
-    if moves:
-        assert (await speakers[sick].status())["api_server"]["yields"]
-        (shown,) = (await speakers[healthy].status())["vips"]
-        assert shown["excluded"][sick] == "apiServerNotReady"
+    await cluster.until(lambda: cluster.owners() == [healthy])
+    assert (await speakers[sick].status())["api_server"]["yields"]
+    (shown,) = (await speakers[healthy].status())["vips"]
+    assert shown["excluded"][sick] == "apiServerNotReady"

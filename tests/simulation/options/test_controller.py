@@ -18,11 +18,13 @@ async def test_the_configmap_is_the_one_that_the_flags_name(cluster):
     cluster.allow_everywhere("controller")
     cluster.add_pool()
     pools = "address-pools: [{name: own, protocol: layer2, addresses: [198.18.2.1/32]}]"
-    cluster.put("ConfigMap", "default/own", data={"config": pools})
+    cluster.put("ConfigMap", "kube-public/own", data={"config": pools})
     cluster.add_service("web")
-    cluster.start("controller", "--namespace=default", "--config=own", "--pod-name=named")
+    cluster.start("controller", "--namespace=kube-public", "--config=own", "--pod-name=named")
     await cluster.until(lambda: cluster.address_of("default/web") == "198.18.2.1")
-    assert cluster.find("Lease", "default/vipring-controller")["spec"]["holderIdentity"].startswith("named_")
+    assert cluster.find("Lease", "kube-public/vipring-controller")["spec"]["holderIdentity"].startswith(
+        "named_"
+    )
 
 
 @pytest.mark.parametrize(("required", "allocates"), [("true", False), ("false", True)])

@@ -33,14 +33,14 @@ async def test_with_the_speakers_port_it_marks_a_dead_nodes_pod_and_the_speakers
 async def test_it_asks_the_speakers_that_its_namespace_and_labels_select(cluster):
     cluster.allow_everywhere("reporter")
     for node, namespace, role in [
-        ("n1", "default", "own"),
-        ("n2", "default", "other"),
-        ("n3", "kube-system", "own"),
+        ("n1", "kube-public", "own"),
+        ("n2", "kube-public", "other"),
+        ("n3", "default", "own"),
     ]:
         cluster.add_pod(
             f"{namespace}/speaker-{node}", node, cluster.addresses[node], {"labels": {"role": role}}
         )
-    reporter = cluster.start("reporter", "--namespace=default", "--speaker-labels=role=own")
+    reporter = cluster.start("reporter", "--namespace=kube-public", "--speaker-labels=role=own")
 
     async def asks_only_n1():
         return (await reporter.status())["asked"] == ["n1"]

@@ -9,7 +9,7 @@ from announcer.relay import messages as relay
 from gossip.config import SwimConfig
 from gossip.shell import Ring
 from speaker.decide.views import EXCLUDE_LABEL
-from speaker.main import HANDOVER_S, LIMITED_HANDOVER_S
+from speaker.main import LIMITED_HANDOVER_S
 from speaker.options import DEFAULT_RING_PORT
 from tests.simulation.options.cluster import API_PORT, POOL, VIP
 from tests.simulation.options.router import ibgp_router
@@ -55,9 +55,9 @@ async def test_a_speaker_with_a_class_announces_only_the_services_of_that_class(
 async def test_the_configmap_is_the_one_that_the_flags_name(cluster):
     cluster.allow_everywhere("speaker")
     pools = "address-pools: [{name: own, protocol: layer2, addresses: [198.18.2.0/28]}]"
-    cluster.put("ConfigMap", "default/own", data={"config": pools})
+    cluster.put("ConfigMap", "kube-public/own", data={"config": pools})
     cluster.add_service("other", "198.18.2.1")
-    speaker = await lone_speaker(cluster, "--namespace=default", "--config=own")
+    speaker = await lone_speaker(cluster, "--namespace=kube-public", "--config=own")
     assert speaker.arp.owned == {"198.18.2.1"}
 
 
@@ -119,14 +119,11 @@ async def test_both_responders_get_the_pace_and_the_arp_responder_the_switchs_li
     assert [command.frames_per_s for command in speaker.arp.got(LimitArp)] == [15]
 
 
-@pytest.mark.parametrize(
-    ("flags", "wait_s"), [([], HANDOVER_S), (["--arp-limit=15"], LIMITED_HANDOVER_S)], ids=str
-)
-async def test_under_an_arp_limit_a_leaving_speaker_waits_longer_for_its_successor(cluster, flags, wait_s):
-    owner, _ = await owner_and_other(cluster, *flags)
+async def test_under_an_arp_limit_a_leaving_speaker_waits_longer_for_its_successor(cluster):
+    owner, _ = await owner_and_other(cluster, "--arp-limit=15")
     began = anyio.current_time()
     await owner.terminate()
-    assert wait_s < anyio.current_time() - began < wait_s + 2
+    assert LIMITED_HANDOVER_S < anyio.current_time() - began < LIMITED_HANDOVER_S + 2
 
 
 # The ring
@@ -137,8 +134,6 @@ async def test_under_an_arp_limit_a_leaving_speaker_waits_longer_for_its_success
     [
         ([], 0.25, 0.7),
         (["--failure-detection=quick"], 0.0, 0.25),
-        (["--fast-lane-misses=10"], 0.7, 2),
-        (["--fast-lane-pace=400ms"], 0.7, 3),
         (["--fast-lane=off"], 3, 12),
         (["--ml-wan-config"], 12, 60),
     ],
@@ -195,14 +190,11 @@ async def test_without_net_admin_a_speaker_is_ready_unless_it_must_relay(cluster
     assert await speaker.is_ready() is ready
 
 
-@pytest.mark.parametrize(("flags", "grace_s"), [([], 5), (["--connection-grace-period=12s"], 12)], ids=str)
-async def test_a_dead_owners_idle_clients_are_reset_after_the_grace_period(cluster, flags, grace_s):
-    owner, other = await owner_and_other(cluster, *flags)
+async def test_a_dead_owners_idle_clients_are_reset_after_the_grace_period(cluster):
+    owner, other = await owner_and_other(cluster, "--connection-grace-period=8s")
     cluster.cut_power(owner.node)
-    assert await seconds_until(cluster, lambda: other.relay.got(relay.ProbeClients)) == pytest.approx(
-        grace_s, abs=1
-    )
-    assert (await other.get("/members")).json()["grace_s"] == grace_s
+    assert 7 < await seconds_until(cluster, lambda: other.relay.got(relay.ProbeClients)) < 9
+    assert (await other.get("/members")).json()["grace_s"] == 8
 
 
 @pytest.mark.parametrize(("flags", "listed"), [([], True), (["--reset-idle-clients=false"], False)], ids=str)
@@ -219,7 +211,7 @@ async def test_connections_to_a_dead_api_server_are_reset_only_with_the_flag(clu
         "Node", "n3", status={"addresses": [*cluster.find("Node", "n3")["status"]["addresses"], server]}
     )
     cluster.put("EndpointSlice", "default/kubernetes", endpoints=[{"addresses": [server["address"]]}])
-    speakers = await cluster.start_speakers(*flags)
+    speakers = await cluster.start_speakers(*flags, nodes=["n1", "n3"])
     cluster.cut_power("n3")
 
     def reset_ports():
