@@ -1,0 +1,1 @@
+"""The move from a real MetalLB with BGP to vipring, and back."""
