@@ -337,7 +337,7 @@ class Collector:
         }
 
     async def _list_daemon_sets(self, speakers: list[pods.RunningPod]) -> list[Workload]:
-        """List the speakers' DaemonSets, identified by their label or by the prefix of the Pods' names."""
+        """List the speakers' DaemonSets, identified by their label, their template's, or the Pods' names."""
         try:
             found, _ = await self.client.list(Ref("DaemonSet", self._where.namespace).path, Workload)
         except ClusterError as error:
@@ -348,7 +348,9 @@ class Collector:
         return [
             daemon_set
             for daemon_set in found
-            if daemon_set.metadata.name in names or daemon_set.metadata.labels.get("component") == "speaker"
+            if daemon_set.metadata.name in names
+            or daemon_set.metadata.labels.get("component") == "speaker"
+            or daemon_set.spec.template.metadata.labels.get("component") == "speaker"
         ]
 
     async def _list_nodes(self) -> None:

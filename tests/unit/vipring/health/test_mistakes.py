@@ -180,6 +180,24 @@ def test_resources_count_in_the_namespace_that_the_speakers_flag_names(tmp_path)
     assert "only from lb" in next(check_namespaces(known)).cause
 
 
+@pytest.mark.system
+@pytest.mark.parametrize(("component", "expected"), [("speaker", "SpeakerAbsent"), ("other", "NotInstalled")])
+def test_the_charts_daemon_set_is_found_though_it_has_no_pod(tmp_path, component, expected):
+    """The chart gives the label `component` only to the Pods. Pod Security may refuse all of them."""
+    daemon_set = {
+        "metadata": {"name": "vipring-speaker", "creationTimestamp": "2020-01-01T00:00:00Z"},
+        "spec": {"template": {"metadata": {"labels": {"app": "metallb", "component": component}}}},
+        "status": {"desiredNumberScheduled": 3},
+    }
+    objects = {
+        PODS: {"items": []},
+        "/apis/apps/v1/namespaces/metallb-system/daemonsets": {"items": [daemon_set]},
+    }
+    with fake_api(tmp_path, objects=objects) as api:
+        known = collect(Where(kubeconfig=api.kubeconfig))
+    assert {found.id for found in findings(known)} & {"SpeakerAbsent", "NotInstalled"} == {expected}
+
+
 GPU = {"key": "gpu", "value": "yes", "effect": "NoSchedule"}
 NOT_HERE = {"matchExpressions": [{"key": "rack", "operator": "NotIn", "values": ["a"]}]}
 
