@@ -1,10 +1,13 @@
 """Upgrades the last release through the API servers' address, goes back, and prints what clients lose.
 
 It then gives the address's Service its own class, and takes that away again, both as the manual says.
-The lab is that of `python -m bench.apiaddress`. It takes about three minutes, and exits with 1 if an upgrade loses a request.
+The lab is that of `python -m bench.apiaddress`. It takes about three minutes.
+Exits with 1 if an upgrade loses a request.
 """
 
+import argparse
 import sys
+from pathlib import Path
 from typing import Final
 
 import anyio
@@ -102,21 +105,33 @@ async def change_class(trial: Trial) -> None:
         result.note = f"class: {name or 'none'}; doctor finds: {findings or 'nothing'}"
 
 
-async def play(results: list[Result]) -> None:
+async def play(logs: Path | None, results: list[Result]) -> None:
     """Play all steps in one lab, and add their rows to `results`."""
-    async with running_trial(await build_image(), results, None, released.LATEST) as trial:
+    async with running_trial(await build_image(), results, logs, released.LATEST) as trial:
         await trial.settle()
         await there_and_back(trial)
         await change_class(trial)
 
 
-def main() -> int:
+def parse(argv: list[str] | None = None) -> argparse.Namespace:
+    """The arguments. Exits with 2 if they are invalid."""
+    parser = argparse.ArgumentParser(
+        prog="python -m bench.apiaddress.upgrade",
+        description=__doc__,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("--logs", type=Path, metavar="DIR", help="keep the lab's logs in DIR")
+    return parser.parse_args(argv)
+
+
+def main(argv: list[str] | None = None) -> int:
     """Measure, and print the table."""
+    args = parse(argv)
     end_as_interrupted()
     results: list[Result] = []
     status = 0
     try:
-        anyio.run(play, results)
+        anyio.run(play, args.logs, results)
     except* FAILURES as group:
         print(f"failed: {leaves(group)[0]}", file=sys.stderr)
         status = 1

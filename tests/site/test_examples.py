@@ -21,9 +21,12 @@ from typer.testing import CliRunner
 from bench import failover, services, spread, website
 from bench.__main__ import main as every_bench
 from bench.apiaddress.__main__ import parse as parse_apiaddress
+from bench.apiaddress.lockout import parse as parse_lockout
+from bench.apiaddress.upgrade import parse as parse_upgrade
 from bench.compare.__main__ import parse as parse_compare
 from bench.forecast.__main__ import parse as parse_forecast
 from bench.routers.__main__ import parse as parse_routers
+from bench.switch.__main__ import parse as parse_switch
 from bench.visitors.__main__ import parse as parse_visitors
 from chaos.relay.__main__ import parse as parse_relay
 from tests.chart.helm import CHART, VALUES, Helm
@@ -205,14 +208,18 @@ def test_the_modules_in_sentences_exist(called: list[list[str]]) -> None:
 @pytest.mark.parametrize("called", calls("python", BLOCKS))
 def test_a_module_takes_the_flags_and_cases(called: list[list[str]], tmp_path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
-    (tmp_path / "DIR").mkdir()
-    (tmp_path / "FILE").touch()
+    (tmp_path / "DIR/chart").mkdir(parents=True)
+    for file in ("DIR/chart/Chart.yaml", "DIR/speaker.tar", "FILE"):
+        (tmp_path / file).touch()
     parsers = {
         "chaos.relay": parse_relay,
         "bench.apiaddress": parse_apiaddress,
+        "bench.apiaddress.lockout": parse_lockout,
+        "bench.apiaddress.upgrade": parse_upgrade,
         "bench.compare": parse_compare,
         "bench.forecast": parse_forecast,
         "bench.routers": parse_routers,
+        "bench.switch": parse_switch,
         "bench.visitors": parse_visitors,
     }
     for flag, module, *arguments in called:
