@@ -182,7 +182,7 @@ test-newest: $(STAMP)  ## the wheel, the commands and TLS on the newest Python
 PARTS ?= $(foreach stage,$(STAGES),"test STAGES=$(stage) SLOW=all") test-newest test-claims \
   $(foreach stage,$(LAB_STAGES),"test-interop STAGES=$(stage) SLOW=all VIPRING_WHOLE_BGP=1" "test-kube STAGES=$(stage) SLOW=all") \
   test-kube-newest test-kernels test-differential $(foreach bench,relay spread nodes website,"test-$(bench) ARGS=--trial") \
-  $(foreach check,decide false_deaths interruptions dns_and_edits routers forecast apiaddress cautious,"bench ARGS=$(check)")
+  $(foreach check,decide false_deaths interruptions dns_and_edits routers forecast apiaddress apiaddress.lockout cautious,"bench ARGS=$(check)")
 
 test-all:  ## every test, with the slow ones (hours)
 	@$(PYTHON) -m tools.run_parts $(PARTS)

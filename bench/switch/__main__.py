@@ -65,8 +65,8 @@ async def in_lab(trip: Trip, args: argparse.Namespace, chart: Path, image: Path)
                 keep_logs(lab, args.logs / trip.case)
 
 
-def run(args: argparse.Namespace, scratch: Path) -> list[Trip]:
-    """Play the chosen cases."""
+def run(args: argparse.Namespace, scratch: Path, trips: list[Trip]) -> None:
+    """Play the chosen cases, and add each to `trips` when it has ended."""
     helm = scratch / "helm"
     helm.symlink_to(tool("helm4"))
     os.environ["PATH"] = f"{scratch}:{os.environ['PATH']}"
@@ -75,13 +75,13 @@ def run(args: argparse.Namespace, scratch: Path) -> list[Trip]:
     fresh = services.fresh_facts()
     metallb = yaml.safe_load((args.metallb / "chart/Chart.yaml").read_text())
     versions = f"MetalLB {metallb['version']}, Kubernetes {fresh.kubernetes}"
-    trips = [Trip(case=name, commit=fresh.commit, versions=versions) for name in args.cases or CASES]
-    for trip in trips:
-        print(f"== {trip.case}", flush=True)
+    for name in args.cases or CASES:
+        print(f"== {name}", flush=True)
         helm.unlink()
-        helm.symlink_to(tool(CASES[trip.case].helm))
+        helm.symlink_to(tool(CASES[name].helm))
+        trip = Trip(case=name, commit=fresh.commit, versions=versions)
         anyio.run(in_lab, trip, args, chart, image)
-    return trips
+        trips.append(trip)
 
 
 def parse(argv: list[str] | None = None) -> argparse.Namespace:
@@ -109,19 +109,22 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
 
 
 def main(argv: list[str] | None = None) -> int:
-    """Measure, and print the table."""
+    """Measure, and print the table. After an interruption, it has the cases that had ended."""
     args = parse(argv)
     end_as_interrupted()
+    trips: list[Trip] = []
+    status = 0
     try:
         with tempfile.TemporaryDirectory(prefix="vipring-switch-") as scratch:
-            trips = run(args, Path(scratch))
+            run(args, Path(scratch), trips)
     except FAILURES as error:
         print(f"failed: {error}", file=sys.stderr)
-        return 1
+        status = 1
     except KeyboardInterrupt:
-        return 130
-    print(*report.measured(trips), sep="\n")
-    return 1 if any(trip.complaints() for trip in trips) else 0
+        status = 130
+    if trips:
+        print(*report.measured(trips), sep="\n")
+    return status or int(any(trip.complaints() for trip in trips))
 
 
 if __name__ == "__main__":

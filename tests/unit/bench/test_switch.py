@@ -5,6 +5,7 @@ from datetime import datetime
 import pytest
 from msgspec.structs import replace
 
+from bench.switch import __main__ as command
 from bench.switch import report
 from bench.switch.results import Change, Command, Gap, Leg, State, Trip
 from bench.switch.router import parse
@@ -60,6 +61,20 @@ def test_an_address_without_a_route_is_a_broken_promise_also_at_the_end() -> Non
 def test_the_cluster_must_end_as_it_began(change: dict[str, object], said: str) -> None:
     (complaint,) = trip(replace(leg(), **change)).complaints()
     assert said in complaint
+
+
+def test_an_interrupted_run_reports_the_cases_that_had_ended(tmp_path, monkeypatch, capsys) -> None:
+    def run(_args, _scratch, trips: list[Trip]) -> None:
+        trips.append(trip(leg()))
+        raise KeyboardInterrupt
+
+    (tmp_path / "chart").mkdir()
+    (tmp_path / "chart/Chart.yaml").touch()
+    (tmp_path / "speaker.tar").touch()
+    monkeypatch.setattr(command, "run", run)
+    monkeypatch.setattr(command, "end_as_interrupted", lambda: None)
+    assert command.main([f"--metallb={tmp_path}"]) == 130
+    assert "| helm-ebgp | back |" in capsys.readouterr().out
 
 
 def test_the_kernels_events_become_changes() -> None:
