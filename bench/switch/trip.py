@@ -43,7 +43,7 @@ async def play(lab: Lab, shell: Shell, case: Case, trip: Trip, *, pause: bool) -
     for name, lines in WAYS[case.way].items():
         if pause:
             await shell.pause(f"before the way {name}")
-        leg = await _play_leg(lab, shell, lines, trip.before, ports)
+        leg = await _play_leg(lab, shell, name, lines, trip.before, ports)
         trip.legs[name] = leg
         await _keep_objects(shell, name)
         if any(command.status for command in leg.commands):
@@ -76,12 +76,17 @@ async def _keep_objects(shell: Shell, when: str) -> None:
 
 
 async def _play_leg(
-    lab: Lab, shell: Shell, lines: tuple[str, ...], before: State, ports: "itertools.count[int]"
+    lab: Lab,
+    shell: Shell,
+    direction: str,
+    lines: tuple[str, ...],
+    before: State,
+    ports: "itertools.count[int]",
 ) -> Leg:
     senders = [Client(name, address) for name, address in before.addresses.items()]
     commands = []
     async with (
-        clients.running(lab.run_dir, {"far": (lab.entrance(FAR_CLIENT.name), senders)}) as sent,
+        clients.running(lab.run_dir, {direction: (lab.entrance(FAR_CLIENT.name), senders)}) as sent,
         _connections(lab, before, ports) as connections,
     ):
         now = time.monotonic()
