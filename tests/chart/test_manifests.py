@@ -76,8 +76,8 @@ def test_minimal_rights_include_the_reviews_only_with_the_port_for_https(helm: H
         ("ClusterRole", "authentication.k8s.io", "tokenreviews", "create", ""),
         ("ClusterRole", "authorization.k8s.io", "subjectaccessreviews", "create", ""),
     }
-    assert rights(helm.render(minimal), part) == rights(PLAIN, part) - reviews
-    assert rights(helm.render(with_https), part) == rights(PLAIN, part)
+    assert rights(helm.render(minimal), part) == rights(helm.render(with_https), part) - reviews
+    assert reviews < rights(helm.render(with_https), part) <= rights(PLAIN, part)
 
 
 def test_viewers_get_the_roles_of_the_manifest(helm: Helm) -> None:

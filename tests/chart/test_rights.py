@@ -25,7 +25,7 @@ DURING_A_MOVE = BESIDE_METALLB | {
     "Role watch addresspools",
     "Role get pods",
 }
-"""Helm writes the roles before it replaces the first of MetalLB's speakers. `rbac.minimal` leaves most of these out."""
+"""Helm writes the roles before it replaces the first of MetalLB's speakers. `rbac.minimal` leaves these out."""
 
 API_ADDRESS = "198.18.1.9"
 API_SERVER = {"apiServer": {"address": API_ADDRESS}}
@@ -40,10 +40,10 @@ MINIMAL = {"rbac": {"minimal": True}}
         ({}, {"speaker": REVIEWS | DURING_A_MOVE, "controller": REVIEWS}),
         (API_SERVER, {"speaker": REVIEWS | DURING_A_MOVE, "controller": REVIEWS}),
         (HTTPS, {"speaker": DURING_A_MOVE, "controller": set()}),
-        (MINIMAL | REPORTER, {"speaker": BESIDE_METALLB, "controller": set(), "reporter": FOR_OPENSHIFT}),
+        (MINIMAL | REPORTER, {"speaker": set(), "controller": set(), "reporter": FOR_OPENSHIFT}),
         (
             MINIMAL | REPORTER | API_SERVER | HTTPS,
-            {"speaker": BESIDE_METALLB, "controller": set(), "reporter": FOR_OPENSHIFT},
+            {"speaker": set(), "controller": set(), "reporter": FOR_OPENSHIFT},
         ),
     ],
     ids=["default", "API address", "HTTPS", "minimal with the reporter", "minimal with everything"],

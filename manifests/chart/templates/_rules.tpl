@@ -42,11 +42,11 @@ rbac.minimal leaves those rights out.
 {{- define "vipring.rules.ClusterRole.speaker" -}}
 {{- $v := include "vipring.values" . | fromJson -}}
 - apiGroups: [""]
-  resources: [services, nodes, endpoints]
+  resources: [services, nodes{{ if not $v.rbac.minimal }}, endpoints{{ end }}]
   verbs: [list, watch]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
-  verbs: [get, list, watch]
+  verbs: [{{ if not $v.rbac.minimal }}get, {{ end }}list, watch]
 - apiGroups: [""]
   resources: [events]
   verbs: [create, patch]
