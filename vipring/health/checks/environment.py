@@ -204,5 +204,5 @@ def _relay_off(snapshot: Snapshot) -> Iterator[Finding]:
             "RelayOff",
             nodes,
             f"the relay is off, so {without_relay(snapshot)}",
-            "remove --relay=off or VIPRING_RELAY from the speakers",
+            "set the chart's speaker.relay=auto and speaker.netAdmin=true, or remove --relay=off or VIPRING_RELAY",
         )
