@@ -29,7 +29,7 @@ class Context:
         # A random start keeps replayed acks from before a restart from matching new pings.
         self.sequence = self.rng.getrandbits(32)
 
-    def next_sequence(self) -> int:
+    def take_sequence(self) -> int:
         """Return the next sequence number for a ping."""
         self.sequence = (self.sequence + 1) & 0xFFFFFFFF
         return self.sequence

@@ -85,9 +85,9 @@ class Delegate:
         self._number += 1
         # The queue's other keys are member names, so start this key with NUL to keep it distinct. If a member had such
         # a name anyway, just one queued message would be lost.
-        self._queue.put(f"\0user{self._number}", encode(User(payload)), on_done=self._sent)
+        self._queue.put(f"\0user{self._number}", encode(User(payload)), on_done=self._handle_sent)
 
-    def _sent(self) -> None:
+    def _handle_sent(self) -> None:
         self._waiting -= 1
 
     def _known(self, name: str) -> Member:

@@ -64,14 +64,14 @@ class Dissemination:
             stagger = self._context.rng.random() * interval
             self._context.timers.set((TimerKind.PUSH_PULL, 0), now + stagger + interval)
 
-    def joined(self, now: float) -> None:
+    def handle_join(self, now: float) -> None:
         """Bring the next state exchange forward after this node has joined the ring, to fetch what gossip missed."""
         config = self._context.config
         if config.push_pull_interval_s > 0 and not self._merging:
             soon = now + min(_RESYNC_AFTER_JOIN * config.gossip_interval_s, config.push_pull_interval_s)
             self._context.timers.set((TimerKind.PUSH_PULL, 0), soon)
 
-    def refuted(self, now: float) -> None:
+    def handle_refutation(self, now: float) -> None:
         """In a large ring, schedule a state exchange after this node has refuted a report of its own failure.
 
         When a partition heals, all members refute at once, each notifying only the members that it considers alive.
@@ -128,7 +128,7 @@ class Dissemination:
         if self._merging:
             self._merging = False
             # Schedule one more state exchange, to fetch the refutations that arrive after this one.
-            self.joined(now)
+            self.handle_join(now)
             # Pick a random one of the recently returned members. If every node picked the latest, it would be
             # overloaded.
             since = now - _RETURNED_WITHIN_S

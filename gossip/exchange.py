@@ -191,7 +191,8 @@ class Exchanges:
     def abandon(self, number: int) -> None:
         """Close a stream whose result is no longer needed."""
         current = next((key for key, stream in self._streams.items() if stream.reported_as == number), number)
-        if self._forget(current) is not None:
+        forgotten = self._forget(current)
+        if forgotten is not None:
             self._context.emit(CloseStream(current))
 
     def accept(self, source: Endpoint, now: float) -> int | None:
@@ -217,7 +218,7 @@ class Exchanges:
             self.abandon(oldest)
         return oldest is not None
 
-    def progressed(self, number: int, now: float) -> None:
+    def handle_progress(self, number: int, now: float) -> None:
         """Restart an outgoing stream's timeout after it has connected or written its request.
 
         The timeout of a TCP ping is not restarted, because it covers all steps together.
@@ -291,7 +292,7 @@ class Exchanges:
         else:
             self._take_reply(number, stream, message, now)
 
-    def ended(self, number: int, error: str | None, now: float) -> None:
+    def handle_end(self, number: int, error: str | None, now: float) -> None:
         """The peer closed the stream, or it broke; `error` is None for an orderly end."""
         if number in self._streams and self._streams[number].reader.expanding:
             # All data has arrived, so keep the stream until its decompression is complete.
@@ -310,7 +311,7 @@ class Exchanges:
         elif error is None and stream.reader.buffered:
             self._context.reject(stream.peer, fault.reason, fault.detail, now)
 
-    def expired(self, number: int, now: float) -> None:
+    def handle_timeout(self, number: int, now: float) -> None:
         """Close a stream that has timed out, and report the failure."""
         stream = self._forget(number)
         if stream is None:
@@ -344,9 +345,9 @@ class Exchanges:
             key = stream.reader.key
             self._answer(number, stream, self._table(join=message.join), now, key=key)
             if self._peers is not None and key is not None:
-                self._peers.told(stream.peer.host, key)
+                self._peers.record_sender(stream.peer.host, key)
             self._merge(message, stream.peer, now, join=message.join)
-            self._heard(stream.peer, key)
+            self._record_key(stream.peer, key)
             return
         if isinstance(message, Ping) and message.node in ("", self._membership.me.name):
             self._answer(number, stream, encode(Ack(message.seq)), now, key=stream.reader.key)
@@ -362,14 +363,14 @@ class Exchanges:
             self._context.reject(stream.peer, RejectReason.UNSUPPORTED, f"{kind} begins a stream", now)
         self._context.emit(CloseStream(number))
 
-    def _heard(self, peer: Endpoint, key: bytes | None) -> None:
+    def _record_key(self, peer: Endpoint, key: bytes | None) -> None:
         """Record which encryption key a member used on an incoming stream.
 
         The member is looked up by IP address alone, because the stream's source port is ephemeral.
         """
         members = self._membership.at(peer.host)
         if self._peers is not None and key is not None and len(members) == 1:
-            self._peers.heard(members[0].endpoint, key)
+            self._peers.record_key(members[0].endpoint, key)
 
     def _take_reply(self, number: int, stream: _Stream, message: StreamMessage, now: float) -> None:
         self._forget(number)
@@ -379,7 +380,7 @@ class Exchanges:
             if retried:
                 return
         if self._peers is not None and stream.reader.key is not None:
-            self._peers.heard(stream.peer, stream.reader.key)
+            self._peers.record_key(stream.peer, stream.reader.key)
         error: str | None
         if isinstance(message, ErrorReply):
             error = f"remote error: {message.error}"
@@ -424,7 +425,8 @@ class Exchanges:
         timeout = self._context.config.tcp_timeout_s
         while self._joins:
             number, seed = self._joins[0]
-            if self.open(StreamPurpose.JOIN, seed, now, timeout_s=timeout, number=number) is None:
+            opened = self.open(StreamPurpose.JOIN, seed, now, timeout_s=timeout, number=number)
+            if opened is None:
                 return
             self._joins.popleft()
 

@@ -117,10 +117,10 @@ class SwimNode:
         self._membership.on_return = self._returning.ask
         self._relay = Relay(context, self._transmitter, self._membership)
         self._exchanges = Exchanges(context, self._membership, self._codec.peers, entropy)
-        self._membership.on_met = self._met
+        self._membership.on_met = self._handle_meeting
         self._prober = Prober(context, self._transmitter, self._membership, self._awareness, self._exchanges)
-        self._exchanges.tcp_ping_answered = self._tcp_answered
-        self._exchanges.joined = self._joined
+        self._exchanges.tcp_ping_answered = self._handle_tcp_answer
+        self._exchanges.joined = self._handle_join
         self._lane: FastLane | None = None
         if config.fast_lane is not None:
             self._lane = FastLane(
@@ -131,7 +131,7 @@ class SwimNode:
                 self._exchanges,
                 entropy if echoes else None,
             )
-            self._membership.on_change = self._lane.changed
+            self._membership.on_change = self._lane.handle_change
             self._prober.tick_near = self.tick_near
             self._prober.is_idle = self._lane.monitor.is_idle
         self._delegate = Delegate(
@@ -141,7 +141,7 @@ class SwimNode:
             context, self._queue, self._transmitter, self._membership, self._exchanges, now
         )
         if self._lane is not None:
-            self._membership.on_refuted = self._dissemination.refuted
+            self._membership.on_refuted = self._dissemination.handle_refutation
         self._unknown_sync_at = now
         self._sent_incarnation = self._membership.me.incarnation
         self._introduced = False
@@ -239,12 +239,12 @@ class SwimNode:
     def ping(self, to: tuple[str, int]) -> int:
         """Send a UDP ping to any endpoint. Return the sequence number that `PingAnswered` will report."""
         me = self._membership.me
-        sequence = self._context.next_sequence()
+        sequence = self._context.take_sequence()
         self._pings.append(sequence)
         self._transmitter.send_alone(Endpoint(*to), encode(Ping(sequence, "", me.addr, me.port, me.name)))
         return sequence
 
-    def _joined(self, now: float) -> None:
+    def _handle_join(self, now: float) -> None:
         """Schedule another state exchange after a join. After the first join, also announce this node to members
         directly.
 
@@ -254,11 +254,11 @@ class SwimNode:
         if not self._introduced:
             self._introduced = True
             self._sent_incarnation = 0
-        self._dissemination.joined(now)
+        self._dissemination.handle_join(now)
 
-    def _met(self, member: Member) -> None:
+    def _handle_meeting(self, member: Member) -> None:
         if self._codec.peers is not None:
-            self._codec.peers.met(member.endpoint, ours=is_ours(member.meta))
+            self._codec.peers.guess_key(member.endpoint, ours=is_ours(member.meta))
 
     def assume(self, states: Sequence[NodeState], *, now: float) -> None:
         """Add members as alive without events or gossip, so that a simulation can start with a formed ring.
@@ -380,7 +380,7 @@ class SwimNode:
         which retries echoes within milliseconds, it must pass them in as they arrive.
         """
         if self._lane is not None:
-            self._lane.monitor.echoed(host, nonce)
+            self._lane.monitor.handle_echo(host, nonce)
 
     def accept_stream(self, *, source: Endpoint, now: float) -> int | None:
         """Register an incoming TCP connection. Return its stream number, or None if it must be closed at once."""
@@ -388,7 +388,7 @@ class SwimNode:
 
     def stream_progressed(self, stream: int, *, now: float) -> None:
         """Restart an outgoing stream's timeout, after it has connected or written all its data."""
-        self._exchanges.progressed(stream, now)
+        self._exchanges.handle_progress(stream, now)
 
     def receive_stream(self, stream: int, data: bytes, *, now: float) -> None:
         """Handle bytes received on a stream. Invalid content never raises, and closed streams are ignored."""
@@ -397,7 +397,7 @@ class SwimNode:
 
     def stream_ended(self, stream: int, *, error: str | None, now: float) -> None:
         """The peer closed the stream (`error` None), or it could not be opened or broke."""
-        self._exchanges.ended(stream, error, now)
+        self._exchanges.handle_end(stream, error, now)
 
     def wire_evidence(self, name: str, answer: WireAnswer, *, own_link_proven: bool, now: float) -> None:
         """Pass in the result of an ARP or NDP probe that `MemberDoubtful` requested.
@@ -454,15 +454,15 @@ class SwimNode:
         if isinstance(message, Ping):
             self._answer(message, source, now)
         elif isinstance(message, Ack):
-            self._acked(message, now)
+            self._handle_ack(message, now)
         elif isinstance(message, Alive):
-            self._membership.alive(message, source, now)
+            self._membership.apply_alive(message, source, now)
         elif isinstance(message, Dead) and (self._lane is None or self._lane.trusts(message, now)):
             if self._lane is not None and message.fast:
-                self._lane.flooding.received(
+                self._lane.flooding.handle_declaration(
                     message, source, now, accused=self._lane.monitor.has_accused(message.node)
                 )
-            self._membership.dead(message, now)
+            self._membership.apply_dead(message, now)
         elif isinstance(message, Dead | Suspect):
             if self._lane is not None:
                 self._lane.refute_again(message, source)
@@ -470,36 +470,42 @@ class SwimNode:
             # that the accused member has time to refute it.
             self._membership.suspect(Suspect(message.incarnation, message.node, message.accuser), now)
             if self._lane is not None and isinstance(message, Suspect) and message.fast:
-                self._lane.accused(message, source, now)
+                self._lane.handle_accusation(message, source, now)
         elif isinstance(message, IndirectPing):
             self._relay.ask(message, source, now)
             if self._lane is not None:
-                self._lane.monitor.alerted(message.node, now)
+                self._lane.monitor.handle_alert(message.node, now)
         elif isinstance(message, Nack):
-            self._prober.nacked(message.seq)
+            self._prober.handle_nack(message.seq)
         elif message.payload:
             self._context.emit(UserMessage(source, message.payload, reliable=False))
 
-    def _acked(self, ack: Ack, now: float) -> None:
+    def _handle_ack(self, ack: Ack, now: float) -> None:
         lane = self._lane
         probed = self._prober.target
         direct = self._prober.direct
         if lane is not None:
-            handled = lane.acked(ack.seq, now)
+            handled = lane.handle_ack(ack.seq, now)
             if handled:
                 return
-        if not self._prober.acked(ack, now):
-            if ack.seq in self._pings:
-                self._pings.remove(ack.seq)
-                self._context.emit(PingAnswered(ack.seq))
-            elif not self._relay.acked(ack.seq):
-                self._returning.acked(ack.seq, now)
-        elif lane is not None and probed is not None:
-            lane.monitor.probed(probed, now, direct=direct)
+        ends_probe = self._prober.handle_ack(ack, now)
+        if ends_probe:
+            if lane is not None and probed is not None:
+                lane.monitor.record_ping_answer(probed, now, direct=direct)
+        elif ack.seq in self._pings:
+            self._pings.remove(ack.seq)
+            self._context.emit(PingAnswered(ack.seq))
+        else:
+            forwarded = self._relay.handle_ack(ack.seq)
+            if not forwarded:
+                self._returning.handle_ack(ack.seq, now)
 
-    def _tcp_answered(self, sequence: int) -> None:
-        if self._lane is None or not self._lane.tcp_answered(sequence):
-            self._prober.tcp_answered(sequence)
+    def _handle_tcp_answer(self, sequence: int) -> None:
+        handled = False
+        if self._lane is not None:
+            handled = self._lane.handle_tcp_answer(sequence)
+        if not handled:
+            self._prober.handle_tcp_answer(sequence)
 
     def _answer(self, ping: Ping, source: Endpoint, now: float) -> None:
         if ping.node and ping.node != self._membership.me.name:
@@ -509,7 +515,7 @@ class SwimNode:
         answer = self._delegate.answer(ping)
         if self._lane is not None and self._lane.watched_by(ping.source_node):
             self._transmitter.send_alone(to, answer)
-            self._lane.monitor.pinged(ping.source_node, now)
+            self._lane.monitor.handle_ping(ping.source_node, now)
         else:
             self._transmitter.send(to, answer)
         if ping.source_node and to.host == source.host:
@@ -534,7 +540,7 @@ class SwimNode:
                 self._prober.end(now)
             case TimerKind.RELAY:
                 assert isinstance(which, int)
-                self._relay.expired(which)
+                self._relay.handle_timeout(which)
             case TimerKind.SUSPICION:
                 assert isinstance(which, str)
                 self._membership.suspicion_expired(which, now)
@@ -544,14 +550,14 @@ class SwimNode:
                 self._dissemination.push_pull(now)
             case TimerKind.STREAM:
                 assert isinstance(which, int)
-                self._exchanges.expired(which, now)
+                self._exchanges.handle_timeout(which, now)
             case TimerKind.RETURN:
                 assert isinstance(which, str)
-                self._returning.expired(which, now)
+                self._returning.handle_timeout(which, now)
             case TimerKind.EXPAND:
                 self._exchanges.expand(now)
             case TimerKind.META:
-                self._membership.meta_due(now)
+                self._membership.advertise_pending_meta(now)
             case (
                 TimerKind.FAST_TICK
                 | TimerKind.MISSED_SLOT

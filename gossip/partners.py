@@ -31,7 +31,7 @@ class Partners:
         self._plain: set[str] = set()
         """The live members that do not run vipring."""
 
-    def changed(self, member: Member) -> None:
+    def handle_change(self, member: Member) -> None:
         """Update the ranking of gossip targets after another member has joined, died, left or changed its metadata."""
         pair = "\0".join(sorted((self._name, member.name)))
         entry = hashlib.sha256(pair.encode()).digest()[:8], member.name

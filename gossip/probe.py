@@ -118,17 +118,17 @@ class Prober:
         elif self._idle_ticks % _IDLE_TICKS == 0:
             self._probe_next(now)
 
-    def acked(self, ack: Ack, now: float) -> bool:
+    def handle_ack(self, ack: Ack, now: float) -> bool:
         """Handle a direct, late or indirect ack. Return False if it is not for the current probe."""
         probe = self._current
         if probe is None or probe.seq != ack.seq:
             return False
         if probe.direct:
-            self._measured(probe, ack, now - probe.asked_at)
+            self._record_round_trip(probe, ack, now - probe.asked_at)
         self._finish(probe, alive=True, now=now)
         return True
 
-    def _measured(self, probe: _Probe, ack: Ack, rtt_s: float) -> None:
+    def _record_round_trip(self, probe: _Probe, ack: Ack, rtt_s: float) -> None:
         probe.member.rtt_s = rtt_s
         self._context.counters.rtt.add(rtt_s)
         if ack.payload:
@@ -144,12 +144,12 @@ class Prober:
         """Whether a probe is running and has sent no indirect pings yet, so that any ack is a direct one."""
         return self._current is not None and self._current.direct
 
-    def nacked(self, seq: int) -> None:
+    def handle_nack(self, seq: int) -> None:
         """Count a nack: an intermediary is reachable, but got no ack from the probed member either."""
         if self._current is not None and self._current.seq == seq:
             self._current.nacks += 1
 
-    def tcp_answered(self, seq: int) -> None:
+    def handle_tcp_answer(self, seq: int) -> None:
         """Record an ack over TCP. It makes the probe succeed at its deadline, if no UDP ack arrives earlier."""
         if self._current is not None and self._current.seq == seq:
             self._current.tcp_answered = True
@@ -218,7 +218,8 @@ class Prober:
     def _begin(self, member: Member, now: float) -> None:
         config = self._context.config
         end = now + self._awareness.scale(config.probe_interval_s)
-        probe = _Probe(member, self._context.next_sequence(), now, end)
+        sequence = self._context.take_sequence()
+        probe = _Probe(member, sequence, now, end)
         self._current = probe
         self._context.counters.probes += 1
         ping = encode(self._ping(probe))

@@ -38,7 +38,7 @@ class Relay:
             self._context.reject(source, RejectReason.BUSY, "too many indirect pings at once", now)
             return
         me = self._membership.me
-        sequence = self._context.next_sequence()
+        sequence = self._context.take_sequence()
         reply_to = reply_endpoint(request.source_addr, request.source_port, source)
         self._asked[sequence] = _Asked(reply_to, request.seq, request.nack)
         self._context.timers.set((TimerKind.RELAY, sequence), now + self._context.config.probe_timeout_s)
@@ -46,7 +46,7 @@ class Relay:
         # Piggyback no gossip. Each gossip message is sent a limited number of times, and the target is probably dead.
         self._transmitter.send_alone(endpoint(request.target, request.port or me.port), encode(ping))
 
-    def acked(self, sequence: int) -> bool:
+    def handle_ack(self, sequence: int) -> bool:
         """Forward an ack to the requester of an indirect ping. Return False if it matches none."""
         asked = self._asked.pop(sequence, None)
         if asked is None:
@@ -55,7 +55,7 @@ class Relay:
         self._transmitter.send(asked.reply_to, encode(Ack(asked.sequence)))
         return True
 
-    def expired(self, sequence: int) -> None:
+    def handle_timeout(self, sequence: int) -> None:
         """End an indirect ping that has timed out, and send a nack if one was requested."""
         asked = self._asked.pop(sequence, None)
         if asked is not None and asked.nack:

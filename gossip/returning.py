@@ -45,11 +45,11 @@ class Returning:
         name = message.node
         if name in self._reports:
             return
-        sequence = self._context.next_sequence()
+        sequence = self._context.take_sequence()
         self._names[sequence] = name
         self._ping(name, _Report(sequence, message, at, source), now)
 
-    def acked(self, sequence: int, now: float) -> None:
+    def handle_ack(self, sequence: int, now: float) -> None:
         """Accept a returning member's Alive message if this ack answers the ping that verifies it."""
         name = self._names.get(sequence)
         if name is None:
@@ -57,13 +57,13 @@ class Returning:
         report = self._drop(name)
         self._context.timers.cancel((TimerKind.RETURN, name))
         gone = self._membership.gone(name, report.message.incarnation)
-        self._membership.alive(report.message, report.source, now, proven=True)
+        self._membership.apply_alive(report.message, report.source, now, proven=True)
         if gone is not None:
             # Others may still gossip the member's death at this incarnation. Send the member that Dead message, so that
             # it refutes it with a higher incarnation.
             self._transmitter.send_alone(report.at, encode(gone))
 
-    def expired(self, name: str, now: float) -> None:
+    def handle_timeout(self, name: str, now: float) -> None:
         """Ping a returning member again after a timeout, or give up until another Alive message reports its return."""
         report = self._reports[name]
         if report.asked < _PINGS:

@@ -553,7 +553,7 @@ class Ring:
                         self.not_exchanging.discard(to.host)
                     elif purpose is StreamPurpose.SYNC:
                         self.not_exchanging.add(to.host)
-                    self._joined(stream, to, error)
+                    self._handle_join(stream, to, error)
                 case PingAnswered(sequence):
                     if sequence in self._pings:
                         self._pings[sequence].set()
@@ -592,7 +592,7 @@ class Ring:
         except (anyio.WouldBlock, anyio.BrokenResourceError):
             self.counters.messages_lost += 1
 
-    def _joined(self, stream: int, to: Endpoint, error: str | None) -> None:
+    def _handle_join(self, stream: int, to: Endpoint, error: str | None) -> None:
         join = self._joins.pop(stream, None)
         if join is None:
             return

@@ -104,7 +104,7 @@ class Membership:
             "suspicions": sum(member.suspicion is not None for member in self.order),
         }
 
-    def alive(self, message: Alive, source: Endpoint, now: float, *, proven: bool = False) -> None:
+    def apply_alive(self, message: Alive, source: Endpoint, now: float, *, proven: bool = False) -> None:
         """Apply an Alive message. `proven`: the member has since answered a ping, so the message is no replay."""
         name = message.node
         if name == self.me.name and self.leaving:
@@ -118,7 +118,7 @@ class Membership:
             )
             return
         if name == self.me.name:
-            self._alive_about_me(message, source, now)
+            self._apply_alive_about_me(message, source, now)
             return
         port = message.port or self.me.port
         member = self.members.get(name)
@@ -126,7 +126,7 @@ class Membership:
         if member is None:
             if not proven and self._is_old_news(message, port, source, now):
                 return
-            member = self._new_member(message, port, source, now)
+            member = self._admit_member(message, port, source, now)
             if member is None:
                 return
         elif (member.addr, member.port) != (message.addr, port):
@@ -180,7 +180,7 @@ class Membership:
         member.suspicion = Suspicion(message.accuser, self._context.config, len(self.order), now)
         self._context.timers.set((TimerKind.SUSPICION, member.name), member.suspicion.deadline)
 
-    def dead(self, message: Dead, now: float) -> None:
+    def apply_dead(self, message: Dead, now: float) -> None:
         """Apply a Dead message. If its accuser is the member itself, it means a graceful leave.
 
         A declaration by the heartbeat failure detector is not gossiped. It could reach a MetalLB speaker, even one
@@ -202,7 +202,7 @@ class Membership:
                 self._queue.put(member.name, encode(message))
                 if left:
                     member.state = MemberState.LEFT
-                    self._changed(member, now)
+                    self._report_change(member, now)
                     self._context.emit(MemberLeft(member.view()))
             return
         if not fast:
@@ -221,7 +221,7 @@ class Membership:
         member.since = now
         if member is self.me:
             return
-        self._changed(member, now)
+        self._report_change(member, now)
         if left:
             self._context.emit(MemberLeft(member.view()))
         else:
@@ -237,12 +237,12 @@ class Membership:
         for state in states:
             kind = state.state
             if kind == MemberState.LEFT:
-                self.dead(Dead(state.incarnation, state.name, state.name), now)
+                self.apply_dead(Dead(state.incarnation, state.name, state.name), now)
                 continue
             # Add an unknown suspect too, because other members will ask this node to confirm the suspicion.
             if kind == MemberState.ALIVE or (kind == MemberState.SUSPECT and state.name not in self.members):
                 living = Alive(state.incarnation, state.name, state.addr, state.port, state.meta, state.vsn)
-                self.alive(living, source, now)
+                self.apply_alive(living, source, now)
             if kind != MemberState.ALIVE:
                 # A death in a peer's table counts only as a suspicion, so that the member has time to refute it.
                 self.suspect(Suspect(state.incarnation, state.name, self.me.name), now)
@@ -273,23 +273,23 @@ class Membership:
             member.incarnation = state.incarnation
             member.state = MemberState.ALIVE
             self._insert(member)
-            self._changed(member, now)
+            self._report_change(member, now)
 
     def suspicion_expired(self, name: str, now: float) -> None:
         """Declare a suspect dead if its time to refute has run out."""
         member = self.members.get(name)
         if member is None or member.suspicion is None or now < member.suspicion.deadline:
             return
-        self.dead(Dead(member.incarnation, name, self.me.name), now)
+        self.apply_dead(Dead(member.incarnation, name, self.me.name), now)
 
     def set_meta(self, meta: bytes, now: float, *, urgent: bool = False) -> None:
         """Advertise new metadata: at once if `urgent`, or else at least `meta_min_interval_s` after the last change."""
         self._meta_wanted = checked_meta(meta)
         if urgent:
             self._meta_since = float("-inf")
-        self.meta_due(now)
+        self.advertise_pending_meta(now)
 
-    def meta_due(self, now: float) -> None:
+    def advertise_pending_meta(self, now: float) -> None:
         """Advertise the pending metadata if the rate limit allows it, or else set a timer."""
         wanted = self._meta_wanted
         if self.leaving:
@@ -313,7 +313,7 @@ class Membership:
             return
         self.leaving = True
         self._leave_pending = True
-        self.dead(Dead(self.me.incarnation, self.me.name, self.me.name), now)
+        self.apply_dead(Dead(self.me.incarnation, self.me.name, self.me.name), now)
         if not any(member.state.present for member in self.order if member is not self.me):
             self._leave_sent()
 
@@ -394,7 +394,7 @@ class Membership:
         """Return an immutable snapshot of each known member, by name."""
         return {name: member.view() for name, member in self.members.items()}
 
-    def _alive_about_me(self, message: Alive, source: Endpoint, now: float) -> None:
+    def _apply_alive_about_me(self, message: Alive, source: Endpoint, now: float) -> None:
         me = self.me
         port = message.port or me.port
         if (me.addr, me.port) != (message.addr, port):
@@ -411,7 +411,7 @@ class Membership:
         """The members at an address."""
         return [member for member in self.order if member.endpoint.host == host]
 
-    def _new_member(self, message: Alive, port: int, source: Endpoint, now: float) -> Member | None:
+    def _admit_member(self, message: Alive, port: int, source: Endpoint, now: float) -> Member | None:
         config = self._context.config
         if not is_address(message.addr) or not message.incarnation or not message.node:
             detail = f"{message.node!r}: alive needs a name, an address and an incarnation above 0"
@@ -445,7 +445,7 @@ class Membership:
             member.since = now
         if self.on_met is not None and (moved or not before.present or member.meta != meta_before):
             self.on_met(member)
-        self._changed(member, now)
+        self._report_change(member, now)
         if not before.present:
             member.joined_at = now
             self.former.pop(member.name, None)
@@ -466,9 +466,9 @@ class Membership:
             reclaim = min(reclaim or config.fast_lane.reclaim_s, config.fast_lane.reclaim_s)
         return member.state is MemberState.DEAD and reclaim > 0 and now - member.since > reclaim
 
-    def _changed(self, member: Member, now: float) -> None:
+    def _report_change(self, member: Member, now: float) -> None:
         if self._context.config.fast_lane is not None:
-            self.partners.changed(member)
+            self.partners.handle_change(member)
         if self.on_change is not None:
             self.on_change(member, now)
 

@@ -134,7 +134,9 @@ def ask_pip(work: Path) -> str:
     return run([python, "-m", "pip", "config", "list"], "pip config list")
 
 
-def pip_volumes(directory: Path, settings: dict[str, str], environment: Mapping[str, str]) -> list[str]:
+def prepare_pip_volumes(
+    directory: Path, settings: dict[str, str], environment: Mapping[str, str]
+) -> list[str]:
     """Mounts for the steps of the build that give pip the user's settings: files in `directory`, which is made.
 
     The build's last stage has no such step, so that nothing of them is in the image.
@@ -377,7 +379,8 @@ def build(source: str, archives: Mapping[str, Path]) -> None:
             if _built_from(archive) == digest:
                 say(f"{archive} is up to date (delete this file to build it again)")
                 continue
-            volumes = volumes or pip_volumes(work / "pip", pip_settings(ask_pip(work)), os.environ)
+            if not volumes:
+                volumes = prepare_pip_volumes(work / "pip", pip_settings(ask_pip(work)), os.environ)
             loaded = {needed: load_base(buildah, bases[needed], needed) for needed in {HOST, platform}}
             arguments = {
                 "BASE": loaded[platform],

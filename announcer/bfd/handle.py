@@ -44,8 +44,8 @@ class Bfd:
             "announcer.bfd",
             COMMANDS,
             REPORTS,
-            on_message=self._reported,
-            on_exit=self._exited,
+            on_message=self._handle_report,
+            on_exit=self._handle_exit,
             farewell=commands_for({}),
             silence_s=REPORT_S + 1.0,
         )
@@ -79,11 +79,11 @@ class Bfd:
         """
         await self._process.run()
 
-    def _exited(self, how: str) -> None:
+    def _handle_exit(self, how: str) -> None:
         for report in list(self.reports.values()):
-            self._reported(report._replace(path=Path.UNKNOWN, reason=f"BFD's process {how}"))
+            self._handle_report(report._replace(path=Path.UNKNOWN, reason=f"BFD's process {how}"))
 
-    def _reported(self, report: SessionReport) -> None:
+    def _handle_report(self, report: SessionReport) -> None:
         was = self.reports.get(report.key)
         if was is None:
             return

@@ -144,7 +144,7 @@ class _Shell:
                 except OSError as error:
                     if needed:
                         self._check_receivers = True
-                        self._table.failed(key, f"UDP port {port} cannot be opened: {error.strerror}")
+                        self._table.report_failure(key, f"UDP port {port} cannot be opened: {error.strerror}")
         self._close_receivers(self._receivers.keys() - places)
 
     def _close_receivers(self, places: Iterable[tuple[int, int, str]]) -> None:
@@ -178,7 +178,7 @@ class _Shell:
                 self._senders[key] = _sender(key)
             self._senders[key].sendto(output.data, _endpoint(key.peer, port_of(multihop=output.multihop)))
         except OSError as error:
-            self._table.failed(key, f"a packet could not be sent: {error.strerror or error}")
+            self._table.report_failure(key, f"a packet could not be sent: {error.strerror or error}")
             if (key.vrf or "%" in key.peer) and key in self._senders:
                 self._reopen(key)
 

@@ -148,14 +148,14 @@ class Table:
     def receive(self, datagram: Datagram, now: float) -> None:
         """Validate a received datagram and pass it to its session. A bad datagram never raises."""
         packet = decode(datagram.data)
-        entry = self._find(datagram, packet, now)
+        entry = self._match_or_note_stray(datagram, packet, now)
         if entry is None:
             return
         least = entry.session.config.minimum_ttl if datagram.multihop else DIRECT_TTL
         if datagram.ttl < least:
             packet = f"TTL {datagram.ttl}, and {least} is the least"
         if isinstance(packet, str):
-            self._problem(entry, f"a packet of the peer was refused: {packet}")
+            self._report_problem(entry, f"a packet of the peer was refused: {packet}")
             return
         # Switch to the port that the peer uses. BIRD uses multihop BFD for every iBGP neighbour, and FRR single-hop BFD
         # for every adjacent one.
@@ -167,11 +167,11 @@ class Table:
         entry.session.receive(packet, now)
         self._collect(entry)
 
-    def failed(self, key: Key, problem: str) -> None:
+    def report_failure(self, key: Key, problem: str) -> None:
         """Report that a session's packets cannot be sent or received, with `problem` as the reason."""
         entry = self._entries.get(key)
         if entry is not None:
-            self._problem(entry, problem)
+            self._report_problem(entry, problem)
 
     def next_deadline(self) -> float | None:
         """When `handle_timer` has to be called."""
@@ -212,10 +212,11 @@ class Table:
         if self._report_at is None:
             self._report_at = now + REPORT_S
 
-    def _find(self, datagram: Datagram, packet: Packet | str, now: float) -> _Entry | None:
+    def _match_or_note_stray(self, datagram: Datagram, packet: Packet | str, now: float) -> _Entry | None:
         """Find a datagram's session by our discriminator, or by addresses if the peer does not know that yet.
 
-        See RFC 5880 section 6.8.6 and RFC 5881 section 3.
+        If no session has the datagram's addresses, note them in `_stray`. See RFC 5880 section 6.8.6 and RFC 5881
+        section 3.
         """
         yours = packet.yours if isinstance(packet, Packet) else 0
         if entry := self._discriminators.get(yours):
@@ -287,7 +288,7 @@ class Table:
                         entry.waited_s = 0.0
                     self._outputs.append(entry.report)
 
-    def _problem(self, entry: _Entry, problem: str) -> None:
+    def _report_problem(self, entry: _Entry, problem: str) -> None:
         entry.troubled = True
         if problem not in entry.problems and len(entry.problems) < MOST_PROBLEMS:
             entry.problems.add(problem)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 RETRY_S: Final = (0.5, 0.5, 1.0, 1.0, 2.0, 2.0, 2.0, 4.0, 8.0, 15.0)
-"""The delays before successive connection attempts. After the last one, `Backoff.failed` uses its `longest_s`.
+"""The delays before successive connection attempts. After the last one, `record_failure` uses its `longest_s`.
 
 The first delays are short, because a restarting router is back within ten seconds.
 """
@@ -35,13 +35,16 @@ class Backoff:
         """Begin again with the shortest delay."""
         self._failures = 0
 
-    def accepted(self) -> None:
+    def record_success(self) -> None:
         """Record that a session is established."""
         self._rejected_at = None
         self.rejected_s = 0.0
 
-    def failed(self, now: float, longest_s: float, *, rejected: bool) -> float:
-        """Return the seconds until the next attempt. `rejected`: the peer closed the connection before its OPEN."""
+    def record_failure(self, now: float, longest_s: float, *, rejected: bool) -> float:
+        """Count a failed attempt, and return the seconds until the next one.
+
+        `rejected`: the peer closed the connection before its OPEN.
+        """
         pause = min(longest_s, RETRY_S[self._failures]) if self._failures < len(RETRY_S) else longest_s
         if rejected:
             if self._rejected_at is None:

@@ -158,8 +158,11 @@ class Outgoing:
         self._due |= dict.fromkeys(asked)
         self._greeted.discard(family)
 
-    def messages(self) -> Iterator[bytes]:
-        """Yield the UPDATEs for all pending changes. Withdrawals are first, as the peer may have a prefix limit."""
+    def take_messages(self) -> Iterator[bytes]:
+        """Yield the UPDATEs for all pending changes, and record them as sent.
+
+        Withdrawals are first, as the peer may have a prefix limit.
+        """
         terms = self._terms
         if terms is None:
             return
@@ -174,6 +177,9 @@ class Outgoing:
         for family in sorted(terms.families - self._greeted):
             self._greeted.add(family)
             yield end_of_routes(family)
+
+    messages = take_messages
+    """The name in earlier releases."""
 
     def _record_sent(
         self, due: Iterable[Prefix], terms: Terms
@@ -203,7 +209,8 @@ class Outgoing:
                 self._not_advertised.add(prefix)
             else:
                 self._not_advertised.discard(prefix)
-            if self._advertised.pop(prefix, None) is not None:
+            withdrawn = self._advertised.pop(prefix, None)
+            if withdrawn is not None:
                 self._news[prefix] = False
                 gone.append(prefix)
         return gone, fresh

@@ -328,7 +328,7 @@ class Session:
         if _due(self._attempt_at, now):
             self._connect(now)
         if _due(self._expires_at, now):
-            self._expired(now)
+            self._handle_expiry(now)
         if _due(self._missing_at, now):
             self._renumber(now)
         if _due(self._update_at, now):
@@ -349,7 +349,7 @@ class Session:
         self._outputs.append(Connect())
         self._enter(State.CONNECT)
 
-    def _expired(self, now: float) -> None:
+    def _handle_expiry(self, now: float) -> None:
         self._expires_at = None
         if self.state is State.CONNECT:
             self._outputs.append(Close())
@@ -404,12 +404,12 @@ class Session:
             self._end(reason, now, notify=None, ending=ending, fault=fault)
             return True
         if self.state is State.OPEN_SENT and kind is Kind.OPEN:
-            self._opened(decode_open(body), now)
+            self._handle_open(decode_open(body), now)
             return self.peer is None
         if self.state is State.OPEN_CONFIRM and kind is Kind.KEEPALIVE:
-            self._established(now)
+            self._establish(now)
         elif self.state is State.ESTABLISHED and kind is not Kind.OPEN:
-            self._heard(kind, body, now)
+            self._record_heard(kind, body, now)
         else:
             subcode = {State.OPEN_SENT: 1, State.OPEN_CONFIRM: 2, State.ESTABLISHED: 3}[self.state]
             raise PeerError(Code.STATE, subcode, f"{kind.name} in state {self.state}")
@@ -424,7 +424,7 @@ class Session:
         self._refusals += 1
         return self._refusals < len(self._offers)
 
-    def _opened(self, peer: Open, now: float) -> None:
+    def _handle_open(self, peer: Open, now: float) -> None:
         config = self.config
         if config.peer_as is None:
             if peer.asn in (0, config.my_as):
@@ -450,14 +450,14 @@ class Session:
         self._send_messages([KEEPALIVE], now)
         self._enter(State.OPEN_CONFIRM)
 
-    def _established(self, now: float) -> None:
+    def _establish(self, now: float) -> None:
         peer = self.peer
         config = self.config
         assert peer is not None
         self._established_at = now
         kept_s = config.restart_s if self._restarted and peer.graceful_restart else None
         self.restart_refused = kept_s is not None and BUSY_S < self._backoff.rejected_s < kept_s + BUSY_S
-        self._backoff.accepted()
+        self._backoff.record_success()
         self._restarted = False
         self._refusals = 0
         self._offered_again = False
@@ -475,7 +475,7 @@ class Session:
         self._enter(State.ESTABLISHED)
         self._advertise_routes(now)
 
-    def _heard(self, kind: Kind, body: bytes, now: float) -> None:
+    def _record_heard(self, kind: Kind, body: bytes, now: float) -> None:
         self._renew(now)
         if kind is Kind.UPDATE:
             assert self.peer is not None
@@ -490,8 +490,10 @@ class Session:
                 self.routes_changed(now)
 
     def _advertise_routes(self, now: float) -> None:
-        self._send_messages(self.outgoing.messages(), now)
-        if news := self.outgoing.take_news():
+        updates = self.outgoing.take_messages()
+        self._send_messages(updates, now)
+        news = self.outgoing.take_news()
+        if news:
             self._outputs.append(Told(news))
 
     def _renew(self, now: float) -> None:
@@ -565,7 +567,7 @@ class Session:
         self._keepalive_at = None
         self._update_at = None
         self._missing_at = None
-        pause = self._backoff.failed(now, self.config.longest_pause_s, rejected=rejected)
+        pause = self._backoff.record_failure(now, self.config.longest_pause_s, rejected=rejected)
         self._attempt_at = now + pause * self._rng.uniform(0.75, 1.0)
         if reason:
             self.last_error = reason

@@ -198,7 +198,9 @@ class Peering:
         try:
             self._source = None
             remote = self._on_link()
-            address = remote.address or await self._neighbour.find()
+            address = remote.address
+            if not address:
+                address = await self._neighbour.find()
             zoned = is_link_local_v6(remote.address) and not self.remote.interface
             self.address = IPv6Address(f"{address}%{remote.interface}") if zoned else address
             self._source = _source_to(remote, address)

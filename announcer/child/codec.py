@@ -235,7 +235,11 @@ class _Rows:
         return b"".join([field.write(column) for field, column in columns])
 
     def read(self, reader: _Reader, count: int) -> Sequence[Any]:
-        rows = zip(*[field.read(reader, count) for field in self._fields], strict=True)
+        columns = []
+        for field in self._fields:
+            column = field.read(reader, count)
+            columns.append(column)
+        rows = zip(*columns, strict=True)
         return list(map(tuple.__new__, repeat(self._kind), rows))
 
 

@@ -47,14 +47,17 @@ class HangDetector:
         """Whether the child hangs."""
         return self._silent_checks >= SILENT_CHECKS
 
-    def heard(self, now: float) -> None:
+    def record_message(self, now: float) -> None:
         """The child has sent a message."""
         self._silent_checks = 0
         self._cpu_s = None
         self.check_at = now + self._silence_s
 
     def check(self, now: float) -> None:
-        """Count the child's silence against it, unless it starves. Pass its waiting messages to `heard` first."""
+        """Count the child's silence against it, unless it starves.
+
+        Call `record_message` for its waiting messages first.
+        """
         if now < self.check_at:
             return
         self.check_at = now + self._silence_s

@@ -92,7 +92,8 @@ class Supervisor(Generic[Sent, Received]):
     async def _talk(self, child: Child[Sent, Received], hangs: HangDetector) -> None:
         sent: Sequence[Sent] = ()
         while self._state and not child.ended:
-            if child.flush() and sent is not self._state:
+            flushed = child.flush()
+            if flushed and sent is not self._state:
                 sent = self._state
                 child.send(*sent)
             poll_at = anyio.current_time() + _POLL_S if child.congested else math.inf
@@ -100,7 +101,7 @@ class Supervisor(Generic[Sent, Received]):
                 await anyio.wait_readable(child.fileno())
             now = anyio.current_time()
             for message in child.receive():
-                hangs.heard(now)
+                hangs.record_message(now)
                 self._on_message(message)
             hangs.check(now)
             if hangs.found:

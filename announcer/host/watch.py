@@ -79,9 +79,9 @@ class _Monitor:
     def _settle(self) -> None:
         if self._alarm is None:
             self._loop.remove_reader(self._socket)
-            self._alarm = self._loop.call_later(SETTLE_S, self._settled)
+            self._alarm = self._loop.call_later(SETTLE_S, self._handle_settled)
 
-    def _settled(self) -> None:
+    def _handle_settled(self) -> None:
         self._alarm = None
         self._read_notices()
         self._loop.add_reader(self._socket, self._settle)

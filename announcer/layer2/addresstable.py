@@ -110,7 +110,7 @@ class AddressTable:
         for address in addresses:
             self._neighbours.selection.confine(address, names)
             if address in self._table:
-                self._announcements.anew(address, now)
+                self._announcements.restart_bursts(address, now)
         if any(address in self._claims for address in addresses):
             self._claims.interfaces_changed(now)
 
@@ -125,7 +125,7 @@ class AddressTable:
 
     def clear(self) -> None:
         """Stop answering for all addresses and drop all claims, without an event for each."""
-        self._pings.silenced(*self._table)
+        self._pings.stop_answering(*self._table)
         self._table.clear()
         self._claims.clear()
         self._priorities.clear()
@@ -168,9 +168,9 @@ class AddressTable:
     def _add(self, address: bytes, now: float) -> None:
         if address in self._table:
             return
-        self._table[address] = self._counts.tally(address, self._table)
-        self._neighbours.hellos.answering()
-        self._pings.announced(address)
+        self._table[address] = self._counts.ensure_tally(address, self._table)
+        self._neighbours.hellos.record_answering()
+        self._pings.start_answering(address)
         self._sightings.forget(address)
         self._requesters.share(address)
         if self._groups is not None:
@@ -178,11 +178,12 @@ class AddressTable:
         self._announcements.add(address, now)
 
     def _remove(self, address: bytes) -> None:
-        if self._table.pop(address, None) is None:
+        removed = self._table.pop(address, None)
+        if removed is None:
             return
         if self._groups is not None and address not in self._claims:
             self._groups.leave(address)
-        self._pings.silenced(address)
+        self._pings.stop_answering(address)
         self._announcements.remove(address)
         self._conflicts.forget(address)
         self._outputs.append(Withdrawn(unpacked(address)))

@@ -64,7 +64,7 @@ class Announcements:
                     for address in sorted(known - self._neighbours.selection.confined.keys())
                 ]
                 for address in sorted(table & self._neighbours.selection.confined.keys()):
-                    self.anew(address, now)
+                    self.restart_bursts(address, now)
         return told
 
     def add(self, address: bytes, now: float) -> None:
@@ -73,7 +73,7 @@ class Announcements:
             self._unannounced.setdefault(index, set()).add(address)
             self._start_burst(address, index, now)
 
-    def anew(self, address: bytes, now: float) -> None:
+    def restart_bursts(self, address: bytes, now: float) -> None:
         """Cancel the address's bursts and start new ones, because its allowed interfaces have changed."""
         self.remove(address)
         self.add(address, now)
@@ -91,9 +91,9 @@ class Announcements:
         for index in self._neighbours.selection.home(address):
             self._schedule.tell_members(address, index, now=now)
 
-    def answered(self, interface: int, heard: Said) -> None:
+    def handle_answer(self, interface: int, heard: Said) -> None:
         """Stop repeating the unicast frame that updates a host's ARP or NDP cache, because the host has replied."""
-        self._schedule.answered(heard.target_ip, interface, heard.sender_ip)
+        self._schedule.record_answer(heard.target_ip, interface, heard.sender_ip)
 
     def remove(self, address: bytes) -> None:
         """Cancel all scheduled announcements of the address."""
@@ -128,7 +128,7 @@ class Announcements:
             for frame in self._frames(due, view)
         ]
 
-    def sent(self, due: Due, now: float) -> Announced | None:
+    def record_sent(self, due: Due, now: float) -> Announced | None:
         """Record that a broadcast was sent. Return an event if it was the first for its address and interface."""
         unannounced = self._unannounced.get(due.interface, set())
         if due.address not in unannounced:

@@ -70,7 +70,7 @@ class AnsweredRequests:
             if tally is not None:
                 tally.requests += 1
                 tally.responses += success
-                self._counts.moved(address, now)
+                self._counts.mark_changed(address, now)
             if not success:
                 self._counts.drop(DropReason.ERROR, now)
             heard = self._wire.parse(request)

@@ -253,7 +253,8 @@ class ConflictDetector:
         contest = Contest.NONE
         if alarm.address in announced and who in _CONTESTS:
             contest = self._contend(alarm, who, now)
-        if self._limiter.tell((alarm.address, alarm.mac, contest), now) is not None:
+        suppressed = self._limiter.tell((alarm.address, alarm.mac, contest), now)
+        if suppressed is not None:
             self._events.append(ForeignAnswer(unpacked(alarm.address), alarm.mac, member, who, contest))
 
     def _who(self, alarm: Alarm, now: float, plain: bytes | None) -> tuple[Who, bytes]:

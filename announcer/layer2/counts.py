@@ -47,7 +47,7 @@ class Counts:
         self._moved: dict[bytes, None] = {}
         """The addresses whose counters have changed, in the order in which they will be reported."""
 
-    def tally(self, address: bytes, announced: Mapping[bytes, Tally]) -> Tally:
+    def ensure_tally(self, address: bytes, announced: Mapping[bytes, Tally]) -> Tally:
         """Return the address's counters, creating them if needed.
 
         When the table is full (MAX_COUNTED), the counters of addresses that are not in `announced` are deleted.
@@ -65,7 +65,7 @@ class Counts:
         self._tallies.pop(address, None)
         self._moved.pop(address, None)
 
-    def moved(self, address: bytes, now: float) -> None:
+    def mark_changed(self, address: bytes, now: float) -> None:
         """Mark the address's counters as changed, and schedule a report."""
         if not self._moved:
             self._plan(now, REPORT_S)

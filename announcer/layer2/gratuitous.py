@@ -197,7 +197,7 @@ class GratuitousSchedule:
             burst.started = now
             burst.times = MEMBERS_S
 
-    def answered(self, address: bytes, interface: int, host: bytes) -> None:
+    def record_answer(self, address: bytes, interface: int, host: bytes) -> None:
         """Record that a host has replied to its unicast update, so that it gets no second one."""
         burst = self._bursts.get(interface, {}).get(address)
         if burst is not None and host not in burst.answered:

@@ -111,7 +111,8 @@ class Links:
         """
         kept = {*names, *self._neighbours.members.left_behind(living=False)}
         self._outputs += self._lost.forget(but=kept)
-        if forgotten := self._neighbours.selection.forget_prefixes(but=kept):
+        forgotten = self._neighbours.selection.forget_prefixes(but=kept)
+        if forgotten:
             self._claims.interfaces_changed(now)
         return forgotten
 

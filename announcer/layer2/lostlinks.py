@@ -48,7 +48,8 @@ class LostLinks:
             alone = self._used == {name}
             prefixes = () if alone else self._selection.missing(name)
             if proven or not (alone or prefixes):
-                if self._reported.pop(name, None) is not None:
+                last_report = self._reported.pop(name, None)
+                if last_report is not None:
                     events.append(LinkProven(name, True))
             elif self._reported.get(name) != prefixes:
                 self._reported[name] = prefixes

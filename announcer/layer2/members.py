@@ -66,13 +66,14 @@ class MemberFrames:
         target = self._neighbours.sender.wire.target_ip(frame)
         # Test `_claims` first, because `is_home` is slow for unclaimed addresses, which most probes are for.
         claimed_here = target in self._claims and self._neighbours.selection.is_home(view.index, target)
-        if trailer.flags and self._hear_flags(view.index, frame, trailer, now):
+        if trailer.flags:
+            is_notice = self._hear_flags(view.index, frame, trailer, now)
             # A notice is no attempt to take the address, but it gets its reply: another ring may be polling this node.
-            claimed_here = False
+            claimed_here = claimed_here and not is_notice
         if isinstance(reply, bytes):
             go = False
             if claimed_here:
-                go = self._claims.asked(target, trailer, now)
+                go = self._claims.handle_probe(target, trailer, now)
             return self._sign_answer(reply, trailer, flags=FLAG_GO if go else 0)
         if reply is not DropReason.NOT_ANNOUNCED:
             return reply
@@ -82,7 +83,7 @@ class MemberFrames:
             own = {self._neighbours.sender.unspecified}
         if target not in own:
             if claimed_here:
-                self._claims.asked(target, trailer, now)
+                self._claims.handle_probe(target, trailer, now)
             return reply
         if not speaker_alive:
             return reply
@@ -103,13 +104,13 @@ class MemberFrames:
             if trailer.flags & FLAG_UNSURE and self._neighbours.members.is_at(
                 interface, name, heard.sender_mac
             ):
-                self._claims.strangers.queried(interface, address, name, now)
-        elif signer.verify(heard, trailer, address) and self._neighbours.selection.is_home(
-            interface, address
-        ):
+                self._claims.strangers.handle_query(interface, address, name, now)
+            return False
+        authentic = signer.try_accept(heard, trailer, address)
+        if authentic and self._neighbours.selection.is_home(interface, address):
             self._neighbours.repeated.forget(name)
-            self._claims.strangers.notified(interface, address, name, notice, now)
-        return notice is not None
+            self._claims.strangers.handle_notice(interface, address, name, notice, now)
+        return True
 
     def _sign_answer(self, reply: bytes, probe: Trailer, *, flags: int = 0) -> bytes:
         signer = self._neighbours.sender.signer
@@ -127,7 +128,7 @@ class MemberFrames:
         assert signer is not None
         if trailer.kind is Kind.ANSWER:
             self._receive_answer(interface, heard, trailer, now)
-        elif not signer.verify(heard, trailer):
+        elif not signer.try_accept(heard, trailer):
             self._unsigned.hear(interface, heard, now, marked=True)
         elif trailer.kind is Kind.HELLO:
             busy = self._receive_hello(interface, heard, trailer, now)
@@ -153,8 +154,8 @@ class MemberFrames:
         # not announce its addresses again. Ignore the flag if this speaker is starting too, or neither would do so.
         starting = trailer.flags & FLAG_STARTING and not hellos.is_starting(now)
         if starting:
-            self._heal_probes.started(name, now)
-        silent = self._heal_probes.greeted(name, now)
+            self._heal_probes.record_start(name, now)
+        silent = self._heal_probes.handle_hello(name, now)
         missed = hellos.receive(interface, name, heard, welcome=bool(trailer.flags & FLAG_GO), now=now)
         if silent or missed or trailer.flags & FLAG_GO:
             self._claims.strangers.member_started(heard.sender_mac, now)
@@ -177,35 +178,41 @@ class MemberFrames:
         name = trailer.name
         lost = self._heal_probes.nonce(name)
         asked = self._member_probes.nonce(name)
-        reunited = lost is not None and signer.verify(heard, trailer, lost)
-        vouched = asked is not None and signer.verify(heard, trailer, asked)
-        claimed = self._neighbours.selection.is_home(interface, address) and any(
-            signer.verify(heard, trailer, nonce) for nonce in self._claims.nonces(address, name)
-        )
+        reunited = False
+        if lost is not None:
+            reunited = signer.try_accept(heard, trailer, lost)
+        vouched = False
+        if asked is not None:
+            vouched = signer.try_accept(heard, trailer, asked)
+        claimed = False
+        if self._neighbours.selection.is_home(interface, address):
+            claimed = signer.try_accept_any(heard, trailer, self._claims.nonces(address, name))
         audit = self._conflicts.nonce(address)
-        twice = bool(audit) and signer.verify(heard, trailer, audit)
+        twice = False
+        if audit:
+            twice = signer.try_accept(heard, trailer, audit)
         if reunited or vouched or claimed or twice:
             self._neighbours.link_probes.prove(interface, heard, now)
         else:
             self._neighbours.link_probes.hear(interface, heard, now)
             # The reply matches no outstanding probe, but it may be a member's late or duplicate reply, which is no
             # conflict. Recognise that by the member's MAC or, for its other interfaces, by a recent nonce.
-            of_member = self._neighbours.members.is_at(interface, name, heard.sender_mac) or any(
-                signer.verify(heard, trailer, nonce) for nonce in self._claims.recent_nonces(address)
-            )
+            of_member = self._neighbours.members.is_at(interface, name, heard.sender_mac)
+            if not of_member:
+                of_member = signer.try_accept_any(heard, trailer, self._claims.recent_nonces(address))
             if not of_member:
                 self._unsigned.hear(interface, heard, now, marked=True)
         if reunited:
-            healed = self._heal_probes.answered(name, now)
+            healed = self._heal_probes.handle_answer(name, now)
             if healed:
                 self._claims.partition_healed(now)
-                self._neighbours.hellos.reunited(interface, now)
+                self._neighbours.hellos.handle_reunion(interface, now)
         if vouched:
-            self._member_probes.answered(name)
+            self._member_probes.record_answer(name)
         elif claimed:
-            self._claims.answered(address, name, now, go=bool(trailer.flags & FLAG_GO))
+            self._claims.handle_answer(address, name, now, go=bool(trailer.flags & FLAG_GO))
         elif twice and not trailer.flags & FLAG_GO:
-            self._claims.found(address, trailer, now)
+            self._claims.handle_second_owner(address, trailer, now)
 
     def _receive_news(self, interface: int, heard: Said, trailer: Trailer, now: float) -> None:
         """Handle a verified frame in which a member announces an address, or asks this node to take it over."""
@@ -216,12 +223,12 @@ class MemberFrames:
         match trailer.kind:
             case Kind.ANNOUNCEMENT if at_home:
                 self._requesters.share(address)
-                self._claims.announced(address, trailer, now)
+                self._claims.handle_announcement(address, trailer, now)
                 if not trailer.flags & FLAG_PERIODIC:
-                    self.sightings.announced(address, name, now)
+                    self.sightings.record_announcement(address, name, now)
             case Kind.OFFER if at_home:
-                self._claims.offered(address, trailer, now)
+                self._claims.handle_offer(address, trailer, now)
             case Kind.OFFER:
-                self._claims.offered_elsewhere(interface, address, name, now)
+                self._claims.handle_offer_elsewhere(interface, address, name, now)
             case _:
                 pass

@@ -62,7 +62,8 @@ class PeriodicAnnouncements:
             self._round = self._frames(tuple(self._addresses), tuple(self._interfaces()))
         frames = []
         while self._round is not None and self._schedule.allowed_at <= now:
-            if (due := next(self._round, None)) is None:
+            due = next(self._round, None)
+            if due is None:
                 self._round = None
             else:
                 self._schedule.count_frame(due.interface)

@@ -49,17 +49,20 @@ class Pings:
             self._by_length.setdefault(key, set()).add(int(network.network_address) >> free)
         self._answering = set(filter(self._chosen, announced))
 
-    def announced(self, address: bytes) -> None:
+    def start_answering(self, address: bytes) -> None:
         """Start answering pings to a newly announced address, if it is in one of the networks."""
         if self._chosen(address):
             self._answering.add(address)
 
-    def silenced(self, *addresses: bytes) -> None:
+    def stop_answering(self, *addresses: bytes) -> None:
         """Stop answering pings to addresses that are no longer announced."""
         self._answering.difference_update(addresses)
 
-    def paused_until(self, now: float) -> float | None:
-        """When the rate limit allows reading the next request, or None for now. Until then, requests may be lost."""
+    def refill(self, now: float) -> float | None:
+        """Refill the rate limit's allowance for the time that has passed.
+
+        Return when it allows reading the next request, or None for now. Until then, requests may be lost.
+        """
         self._left = min(PINGS_AT_ONCE, self._left + (now - self._counted) * PINGS_PER_S)
         self._counted = now
         return None if self._left >= 1 else now + _PAUSE_S

@@ -253,7 +253,8 @@ class ResponderCore:
         Answering stays suspended if the process has just stalled again. Other nodes may have taken over meanwhile, so
         the responder probes for each address before it answers for it again.
         """
-        if not self.observe(now) and self.stalled:
+        stalled_again = self.observe(now)
+        if self.stalled and not stalled_again:
             self.stalled = False
             self._link_check.restart(now)
             self._member_probes.restart(now)
@@ -338,7 +339,7 @@ class ResponderCore:
                 self._claims.partition_healed(now)
         else:
             self._neighbours.repeated.forget(*command.names)
-            self._heal_probes.gone(command.names, now, left=command.left)
+            self._heal_probes.start_probing(command.names, now, left=command.left)
 
     def set_interfaces(
         self,
@@ -408,7 +409,7 @@ class ResponderCore:
                 or frame[self._mark] == self._marked
                 or (self._has_echoes and frame[_SENDER_IP] >= MULTICAST)
             ):
-                reply = self._slow_path(interface, frame, reply, now)
+                reply = self._handle_slow_path(interface, frame, reply, now)
             if limited:
                 reply = self._limit.filter_reply(view, frame, reply)
         # Test for `bytes`, because `isinstance` with the enum DropReason is slower.
@@ -441,7 +442,9 @@ class ResponderCore:
         self.observe(now)
         self._expire_if_due(now)
         view = self._interfaces.get(interface)
-        return None if self.stalled or view is None else self.pings.answer(frame, view.mac, kernel_has)
+        if self.stalled or view is None:
+            return None
+        return self.pings.answer(frame, view.mac, kernel_has)
 
     @property
     def waits(self) -> bool:
@@ -494,8 +497,8 @@ class ResponderCore:
         if due.to is not None:
             return
         tally.gratuitous += 1
-        self._counts.moved(due.address, now)
-        announced = self._announcements.sent(due, now)
+        self._counts.mark_changed(due.address, now)
+        announced = self._announcements.record_sent(due, now)
         if announced is not None:
             self._outputs.append(announced)
 
@@ -565,7 +568,7 @@ class ResponderCore:
         self._outputs.clear()
         return outputs
 
-    def _slow_path(
+    def _handle_slow_path(
         self, interface: int, frame: bytes, reply: bytes | DropReason, now: float
     ) -> bytes | DropReason:
         """The slow path: handle a frame that is not an ordinary request. Return its reply, or why there is none.
@@ -607,10 +610,11 @@ class ResponderCore:
         if isinstance(reply, bytes):
             return self._unsigned.answer(interface, heard, reply, now)
         if heard.operation == REPLY:
-            self._announcements.answered(interface, heard)
+            self._announcements.handle_answer(interface, heard)
             if self._neighbours.link_probes.hear(interface, heard, now):
-                self._claims.gateway_back(interface, now)
-        if self._unsigned.hear(interface, heard, now) or heard.operation == REPLY:
+                self._claims.handle_gateway_return(interface, now)
+        changed = self._unsigned.hear(interface, heard, now)
+        if changed or heard.operation == REPLY:
             self.busy = True
             self._drain_outputs(now)
         self._requesters.hear(interface, heard, now)
@@ -619,10 +623,9 @@ class ResponderCore:
     def _drain_outputs(self, now: float) -> None:
         """Apply the claims' outputs, and collect the events for the speaker."""
         self._addresses.apply_decisions(now)
-        self._outputs += [
-            MemberEvidence(name, answer, proven, self._neighbours.link_probes.gateway_paths(now))
-            for name, answer, proven in self._member_probes.take_results()
-        ]
+        for name, answer, proven in self._member_probes.take_results():
+            paths = self._neighbours.link_probes.gateway_paths(now)
+            self._outputs.append(MemberEvidence(name, answer, proven, paths))
         for address, name, at in self._members.sightings.take():
             self._outputs.append(Sighted(unpacked(address), name, at))
         if not self._table and not len(self._claims):

@@ -49,12 +49,14 @@ class UnsignedFrames:
                     self._claims.retry_conflicted(now)
                 return self._neighbours.members.unsigned_at(interface, heard.sender_mac) is not None
             if self._hear_unknown_hello(interface, heard, now):
-                self._claims.heard_unknown_speaker(interface, now)
+                self._claims.record_unknown_speaker(interface, now)
             if self._conflicts.hear_test_reply(heard, now):
                 return True
         address = heard.sender_ip
         if address not in self._claims or not self._neighbours.selection.is_home(interface, address):
-            return is_unspecified(address) and self._hear_probe(interface, heard, now)
+            if not is_unspecified(address):
+                return False
+            return self._hear_probe(interface, heard, now)
         member = None if marked else self._neighbours.members.unsigned_at(interface, heard.sender_mac)
         plain = self._places.plain_with(heard.sender_mac) is not None
         if member is not None:
@@ -62,9 +64,9 @@ class UnsignedFrames:
         elif not marked and self._is_kernel(heard, now):
             pass
         elif heard.operation == REPLY:
-            self._claims.answered_unsigned(heard, now, marked=marked, plain=plain)
+            self._claims.handle_unsigned_answer(heard, now, marked=marked, plain=plain)
         else:
-            self._claims.announced_unsigned(heard, now, marked=marked, plain=plain)
+            self._claims.handle_unsigned_announcement(heard, now, marked=marked, plain=plain)
         return True
 
     def answer(self, interface: int, probe: Said, reply: bytes, now: float) -> bytes:
@@ -80,7 +82,7 @@ class UnsignedFrames:
         answer = arp.parse(reply)
         if trailer is None or isinstance(answer, DropReason):
             return reply
-        go = self._claims.asked(probe.target_ip, trailer, now)
+        go = self._claims.handle_probe(probe.target_ip, trailer, now)
         return arp.encode(echo.let_go(answer)) if go else reply
 
     def _hear_unknown_hello(self, interface: int, heard: Said, now: float) -> bool:
@@ -98,7 +100,7 @@ class UnsignedFrames:
         member = self._neighbours.members.unsigned_at(interface, heard.sender_mac)
         trailer = self._places.trailer(Kind.QUESTION, member, heard.target_ip) if member is not None else None
         if trailer is not None and self._neighbours.selection.is_home(interface, heard.target_ip):
-            self._claims.asked(heard.target_ip, trailer, now)
+            self._claims.handle_probe(heard.target_ip, trailer, now)
         return trailer is not None
 
     def _hear_member(self, member: bytes, heard: Said, now: float) -> None:
@@ -110,13 +112,13 @@ class UnsignedFrames:
         audit = self._conflicts.nonce(heard.sender_ip)
         echoes = heard.operation == REPLY and echo.is_echo(heard.target_ip)
         if echoes and any(echo.covers(heard, nonce) for nonce in self._claims.nonces(address, member)):
-            self._claims.answered(address, member, now, go=echo.lets_go(heard))
+            self._claims.handle_answer(address, member, now, go=echo.lets_go(heard))
         elif (heard.destination == BROADCAST and heard.target_ip == address) or (
             echoes and echo.covers(heard, audit) and not echo.lets_go(heard)
         ):
             trailer = self._places.trailer(Kind.ANNOUNCEMENT, member, address)
             if trailer is not None:
-                self._claims.announced(address, trailer, now)
+                self._claims.handle_announcement(address, trailer, now)
         elif heard.operation == REPLY and not echoes:
             self._claims.probe_at(address, heard.sender_mac, audit)
 

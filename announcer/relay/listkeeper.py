@@ -81,7 +81,7 @@ class ListKeeper:
         lists = []
         with suppress(OSError), closing(Netfilter()) as kernel:
             for version, table in tables.items():
-                counters = table.counters()
+                counters = table.update_counters()
                 for number in sorted(table.client_lists):
                     name = clientrules.name(number)
                     clients = yield from _count(kernel, version, name)

@@ -63,18 +63,16 @@ class ProbeSocket:
         target = socket.inet_ntop(self._family, probe.address), 0
         if probe.kind is Kind.PATH:
             with contextlib.suppress(OSError):
-                packet = probes.path_probe(
-                    probe, self._address_towards(target), self._identifier, self._token
-                )
+                source = self._look_up_source(target)
+                packet = probes.path_probe(probe, source, self._identifier, self._token)
                 self._packets.sendto(packet, target)
             return
         sends = [(self._socket, request) for request in probes.requests(probe, self._identifier, self._token)]
         if probe.kind is Kind.PROOF:
             _, request = sends.pop()
             with contextlib.suppress(OSError):
-                sends.append(
-                    (self._packets, probes.relay_probe(probe, self._address_towards(target), request))
-                )
+                source = self._look_up_source(target)
+                sends.append((self._packets, probes.relay_probe(probe, source, request)))
             sends.insert(0, (self._packets, probes.firewall_test(probe.service or probe.address)))
         for sender, data in sends:
             # Ignore send errors. EPERM is normal here, when the relay's nftables rules drop or replace the packet.
@@ -106,8 +104,8 @@ class ProbeSocket:
         self._packets.close()
         self._socket.close()
 
-    def _address_towards(self, target: tuple[str, int]) -> bytes:
-        """The source address that the kernel chooses. Connecting a UDP socket sends nothing.
+    def _look_up_source(self, target: tuple[str, int]) -> bytes:
+        """Return and remember the source address that the kernel chooses. Connecting a UDP socket sends nothing.
 
         Without a free file descriptor, it is the kernel's last choice. An unsent relay probe would end the relaying to
         a working neighbour.

@@ -120,7 +120,8 @@ class _Shell:
     def run(self) -> None:
         poll = select.poll()
         while True:
-            poll.register(self._channel, select.POLLIN | (0 if self._channel.flush() else select.POLLOUT))
+            flushed = self._channel.flush()
+            poll.register(self._channel, select.POLLIN | (0 if flushed else select.POLLOUT))
             if self._jobs or self._deletions:
                 self._step()
             else:
@@ -204,7 +205,8 @@ class _Shell:
         if len(staged) == 1 and not replace and self._check_at is not None:
             # A node failure causes several Commits in a row, so sync only the changed IP version. The other one can
             # wait for its periodic check.
-            self._sync([self._tables[staged.pop()]])
+            (version,) = staged
+            self._sync([self._tables[version]])
         else:
             self._check_at = math.inf
             self._sync(self._tables.values())
@@ -241,7 +243,9 @@ class _Shell:
             self._send_counters(if_changed=True)
 
     def _send_counters(self, *, if_changed: bool) -> None:
-        ipv4, ipv6 = (table.counters() for table in self._tables.values())
+        ipv4_table, ipv6_table = self._tables.values()
+        ipv4 = ipv4_table.update_counters()
+        ipv6 = ipv6_table.update_counters()
         total = Counters._make(ipv4[name] + ipv6[name] for name in Counters._fields)
         if not if_changed or total != self._sent_counters:
             self._sent_counters = total
@@ -269,8 +273,8 @@ class _Shell:
         try:
             next(self._jobs[0])
         except StopIteration as done:
-            is_deletion = self._jobs.popleft() is self._deleting
-            if is_deletion:
+            job = self._jobs.popleft()
+            if job is self._deleting:
                 self._resetter.report_deletions(done.value)
             else:
                 self._channel.send(done.value)

@@ -33,7 +33,7 @@ class Logs:
         self._directory = directory
         self._read = Counter[Path]()
 
-    def new_faults(self) -> Iterator[str]:
+    def read_new_faults(self) -> Iterator[str]:
         """A sentence for each file that has got a wrong line since the last call."""
         for path in sorted(self._directory.glob(f"*/{NAMESPACE}_*/*/*.log")):
             with path.open("rb") as file:

@@ -92,7 +92,7 @@ class Player:
             violations.append(f"unreadable: {error}")
         for host in _HOSTS:
             await site.clients[host].ask(Close(), type(None))
-        violations += self._logs.new_faults()
+        violations += self._logs.read_new_faults()
         steps_s, settled_s, load = (round(x, 1) for x in (ended - began, settled - ended, os.getloadavg()[0]))
         return Outcome(
             planned.number,

@@ -42,7 +42,7 @@ class Direct:
         """Send an encoded message to these members, and more copies of it if this node's link is `lossy`."""
         for intervals in _AGAIN_IF_LOSSY if lossy else _AGAIN:
             self._push(now + intervals * self._interval_s, [message], members)
-        self.due(now)
+        self.send_due(now)
 
     def forward(self, members: Sequence[Member], messages: list[bytes], now: float) -> None:
         """Send encoded messages to all `members` now, and once more to each later, a third of the members at a time.
@@ -54,9 +54,9 @@ class Direct:
             self._push(now, parts, members)
             for number, intervals in enumerate(repeats):
                 self._push(now + intervals * self._interval_s, parts, members[number :: len(repeats)])
-        self.due(now)
+        self.send_due(now)
 
-    def due(self, now: float) -> None:
+    def send_due(self, now: float) -> None:
         """Send one batch of each message that is due."""
         jobs = self._jobs
         while jobs and jobs[0][0] <= now:

@@ -107,10 +107,10 @@ class Echoes:
         change = _GAP_WEIGHT if self._in_gap and not was_in_gap else -1
         self._gap_score = min(max(0, self._gap_score + change), _MOST_GAP_SCORE)
         if self.pending:
-            self._missed(now, signed_answered=signed_answered)
+            self._record_miss(now, signed_answered=signed_answered)
         self.filtered &= self._gap_score < _LOSSY_SCORE
 
-    def _missed(self, now: float, *, signed_answered: bool) -> None:
+    def _record_miss(self, now: float, *, signed_answered: bool) -> None:
         self.misses += 1
         if self.misses == 1 or signed_answered:
             self._score += _LOSS_WEIGHT

@@ -84,7 +84,7 @@ class Flooding:
         )
         self._set_timer()
 
-    def received(self, message: Dead, source: Endpoint, now: float, *, accused: bool) -> None:
+    def handle_declaration(self, message: Dead, source: Endpoint, now: float, *, accused: bool) -> None:
         """Acknowledge and forward a trusted failure declaration as needed, before it is applied to the member table.
 
         `accused`: this node has itself accused the member that is declared dead. A declaration that comes directly
@@ -116,7 +116,7 @@ class Flooding:
             self._forward(now)
             self._set_timer()
 
-    def due(self, now: float) -> None:
+    def send_due(self, now: float) -> None:
         """Forward the queued failure declarations, and check the acknowledgements of those that this node made.
 
         A declaration that too few gossip partners have acknowledged in time is sent directly to all members.

@@ -90,12 +90,12 @@ class Healing:
         dead = self._dead.pop(name, None)
         return None if dead is None else (dead.at, dead.meta)
 
-    def taken(self, endpoint: Endpoint, by: str) -> None:
+    def release_endpoint(self, endpoint: Endpoint, by: str) -> None:
         """Stop pinging other dead members at `endpoint`, because the live member `by` now uses it."""
         for name in [name for name, dead in self._dead.items() if dead.endpoint == endpoint and name != by]:
             del self._dead[name]
 
-    def due(self, now: float) -> None:
+    def send_due(self, now: float) -> None:
         """Send the pings that are due."""
         for name in [name for name, dead in self._dead.items() if now - dead.at > _SELDOM_FOR_S]:
             del self._dead[name]
@@ -109,7 +109,7 @@ class Healing:
             self._transmitter.send_alone(dead.endpoint, encode(ping))
         self.begin(now)
 
-    def acked(self, name: str, now: float) -> None:
+    def handle_ack(self, name: str, now: float) -> None:
         """Exchange state with a member that was considered dead, but has answered a ping.
 
         Each of the two nodes thereby learns whether the other considers it dead, and can refute that.

@@ -96,17 +96,17 @@ class FastLane:
             "direct messages": len(self._direct),
         }
 
-    def changed(self, member: Member, now: float) -> None:
+    def handle_change(self, member: Member, now: float) -> None:
         """Handle a member that joined, died, left, or changed its state, metadata or address."""
         name = member.name
         if member is self._me:
             return
         self.monitor.schedule.wake(now)
         if member.state.present:
-            self._healing.taken(member.endpoint, name)
+            self._healing.release_endpoint(member.endpoint, name)
         if member.state.present and is_ours(member.meta):
             self._plain.remove(name)
-            self._returned(member, now)
+            self._handle_return(member, now)
             if name not in self._circle:
                 self._circle.add(name)
                 self.monitor.circle_changed()
@@ -139,34 +139,34 @@ class FastLane:
     def fire(self, kind: TimerKind, due: float, now: float) -> None:
         """Handle one of the failure detector's timers, whose deadline was `due`."""
         if kind is TimerKind.DIRECT:
-            self._direct.due(now)
+            self._direct.send_due(now)
         elif kind is TimerKind.FLOOD:
-            self.flooding.due(now)
+            self.flooding.send_due(now)
         elif self._membership.leaving:
             return
         elif kind is TimerKind.HEAL:
-            self._healing.due(now)
+            self._healing.send_due(now)
         else:
             self.monitor.fire(kind, due, now)
 
-    def acked(self, sequence: int, now: float) -> bool:
+    def handle_ack(self, sequence: int, now: float) -> bool:
         """Handle an ack. Return False if it answers none of the failure detector's pings."""
         probe = self._probes.answer(sequence)
         if probe is None:
             return False
         name, way = probe
         if way is Way.HEAL:
-            self._healing.acked(name, now)
+            self._healing.handle_ack(name, now)
         else:
-            self.monitor.acked(name, sequence, now, direct=way is not Way.BY_RELAY)
+            self.monitor.handle_ack(name, sequence, now, direct=way is not Way.BY_RELAY)
         return True
 
-    def tcp_answered(self, sequence: int) -> bool:
+    def handle_tcp_answer(self, sequence: int) -> bool:
         """Handle an ack over TCP. Return False if it answers none of the failure detector's pings."""
         probe = self._probes.answer(sequence)
         if probe is None:
             return False
-        self.monitor.tcp_answered(probe[0])
+        self.monitor.handle_tcp_answer(probe[0])
         return True
 
     def watchers(self, name: str) -> tuple[str, ...]:
@@ -177,7 +177,7 @@ class FastLane:
         """Whether the member `name` monitors this node."""
         return name in self._circle.next_after(self._me.name, WATCHERS)
 
-    def accused(self, message: Suspect, source: Endpoint, now: float) -> None:
+    def handle_accusation(self, message: Suspect, source: Endpoint, now: float) -> None:
         """Handle another monitor's request to confirm a failure, if it came directly from a vipring member."""
         accuser = self._sender(message.accuser, source)
         if accuser is None or message.node == self._me.name:
@@ -190,7 +190,7 @@ class FastLane:
         member = self._membership.members.get(message.node)
         if member is None or member.name not in self._circle or message.incarnation < member.incarnation:
             return
-        self.monitor.accused(member.name, accuser.name, now)
+        self.monitor.handle_accusation(member.name, accuser.name, now)
 
     def refute_again(self, message: Suspect | Dead, source: Endpoint) -> None:
         """Resend this node's Alive message to a member that accuses an earlier incarnation of this node.
@@ -256,7 +256,7 @@ class FastLane:
         circle = self._circle if len(self._circle) > 1 else self._plain
         return self._me.name in islice(circle.after(name), WATCHERS)
 
-    def _returned(self, member: Member, now: float) -> None:
+    def _handle_return(self, member: Member, now: float) -> None:
         """Stop pinging a dead member that is alive again, and record a false positive unless it has restarted."""
         dead = self._healing.remove(member.name)
         if dead is None:
@@ -267,4 +267,4 @@ class FastLane:
         restarted = before is None or (after is not None and before.instance != after.instance)
         if not restarted:
             self._context.counters.false_deaths += 1
-            self._timeouts.refuted(member.name, now)
+            self._timeouts.record_refutation(member.name, now)

@@ -18,13 +18,13 @@ class LinkProof:
         self.has_wire = False
         """Whether the application has ever reported the result of an ARP or NDP probe."""
 
-    def answered(self, name: str, now: float) -> None:
+    def record_answer(self, name: str, now: float) -> None:
         """Record a member's direct ack, which shows that this node's link works."""
         if self._last[0] != name:
             self._other = self._last
         self._last = name, now
 
-    def probed(self, now: float, *, proven: bool) -> None:
+    def record_probe_result(self, now: float, *, proven: bool) -> None:
         """Record the end of an ARP or NDP probe of a silent member.
 
         `proven`: the gateway or a neighbour replied during the probe, which shows that this node's link works.

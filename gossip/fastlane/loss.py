@@ -53,14 +53,14 @@ class PacketLoss:
         self._sent: deque[tuple[float, int]] = deque()
         self._acked_at: dict[int, float | None] = {}
 
-    def sent(self, sequence: int, now: float) -> None:
+    def record_sent(self, sequence: int, now: float) -> None:
         """Record that a ping was sent, and drop those older than the measurement window."""
         self._sent.append((now, sequence))
         self._acked_at[sequence] = None
         while self._sent[0][0] < now - WINDOW_S:
             del self._acked_at[self._sent.popleft()[1]]
 
-    def answered(self, sequence: int, now: float) -> None:
+    def record_answer(self, sequence: int, now: float) -> None:
         """Record the ack to a ping."""
         if sequence in self._acked_at:
             self._acked_at[sequence] = now

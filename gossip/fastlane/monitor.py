@@ -131,7 +131,8 @@ class Monitor:
     def remove(self, name: str) -> bool:
         """Stop monitoring a member, and return whether it was monitored."""
         self._chosen = False
-        return self._watches.pop(name, None) is not None
+        watch = self._watches.pop(name, None)
+        return watch is not None
 
     def reset(self) -> None:
         """Discard the state of all monitored members."""
@@ -164,11 +165,12 @@ class Monitor:
         # While any monitored member is silent, send signed pings to all of them. This node must show that its own link
         # works before it accuses anyone, and unsigned ICMP echo replies are not accepted for that.
         any_silent = any(watch.unanswered or watch.silent for watch in self._watches.values())
-        signed_target = self._nearest if self.schedule.begin_tick(now, monitors=len(self._targets)) else ""
+        signs_nearest = self.schedule.begin_tick(now, monitors=len(self._targets))
+        signed_target = self._nearest if signs_nearest else ""
         members = self._membership.members
         for watch in list(self._watches.values()):
             if skipped:
-                watch.skipped(skipped)
+                watch.record_skipped(skipped)
             if now - watch.sent_at < interval / 2:
                 continue
             if not late:
@@ -199,90 +201,92 @@ class Monitor:
         ):
             self.schedule.skip_spare_ticks()
 
-    def echoed(self, host: str, nonce: bytes | None) -> None:
+    def handle_echo(self, host: str, nonce: bytes | None) -> None:
         """Handle an ICMP echo reply from `host`, or its "port unreachable" if `nonce` is None."""
         members = self._membership.members
         for watch in self._watches.values():
             if members[watch.name].endpoint.host == host:
                 if nonce is None:
-                    watch.refused()
+                    watch.record_refusal()
                 else:
-                    watch.echoed(nonce)
+                    watch.record_echo(nonce)
         if self._config.quick and not self._awaits_echo():
             self._context.timers.cancel((TimerKind.QUICK_RETRY, 0))
         self._skip_if_idle()
 
-    def alerted(self, name: str, now: float) -> None:
+    def handle_alert(self, name: str, now: float) -> None:
         """Handle another node's request to ping the member `name` for it, as a sign that `name` missed a heartbeat.
 
         This node might not have noticed by itself: the member's kernel answers ICMP echoes even if its process hangs.
         """
         watch = self._watches.get(name)
         if watch is not None and self.schedule.slots.spare_ticks:
-            watch.missed_elsewhere(now - self._config.pace_s)
+            watch.record_miss_elsewhere(now - self._config.pace_s)
         self.schedule.wake(now)
         if watch is None or not watch.echo_only or self._membership.leaving:
             return
         if not watch.unanswered:
-            watch.missed(now, proven=False, skipped=self.schedule.slots.spare_ticks > 0)
+            watch.record_miss(now, proven=False, skipped=self.schedule.slots.spare_ticks > 0)
             self._send_heartbeat(watch, now)
         elif now - watch.sent_at < self._config.pace_s / 4:
             # Our ICMP echo has only just been sent, since all monitors send heartbeats at the same time. Add a signed
             # ping, because the member's kernel will answer the echo even if its process hangs.
             self._send_heartbeat(watch, now)
 
-    def acked(self, name: str, sequence: int, now: float, *, direct: bool) -> None:
+    def handle_ack(self, name: str, sequence: int, now: float, *, direct: bool) -> None:
         """Handle the ack to one of the failure detector's own UDP pings."""
         watch = self._watches.get(name)
         if (loss := self._losses.get(name) if watch is None else watch.loss) is not None:
-            loss.answered(sequence, now)
-        self.probed(name, now, direct=direct)
+            loss.record_answer(sequence, now)
+        self.record_ping_answer(name, now, direct=direct)
 
-    def tcp_answered(self, name: str) -> None:
+    def handle_tcp_answer(self, name: str) -> None:
         """Reset the missed heartbeats of a member that has answered a TCP ping."""
         if (watch := self._watches.get(name)) is not None:
-            self._reached_indirectly(watch)
+            self._handle_indirect_reply(watch)
 
-    def probed(self, name: str, now: float, *, direct: bool) -> None:
+    def record_ping_answer(self, name: str, now: float, *, direct: bool) -> None:
         """Record that a member has answered a ping, including one of memberlist's regular probes.
 
         A direct ack counts as an answered heartbeat. An indirect ack only resets the count of missed heartbeats, and
         does not verify this node's link.
         """
         if direct:
-            self._answered(name, now)
+            self._record_answer(name, now)
         elif (watch := self._watches.get(name)) is not None:
-            self._reached_indirectly(watch)
+            self._handle_indirect_reply(watch)
 
-    def _answered(self, name: str, now: float) -> None:
+    def _record_answer(self, name: str, now: float) -> None:
         """A member has answered this node directly. So it is alive, and this node's link works both ways."""
-        self._quorum.link.answered(name, now)
-        self._heard(name, now)
+        self._quorum.link.record_answer(name, now)
+        self._record_heard(name, now)
         watch = self._watches.get(name)
         if watch is None:
             return
         stalled = watch.stalled
-        if (silence := watch.answered(now)) is not None:
-            self._timeouts.recovered(name, silence, now, stalled=stalled)
+        silence = watch.record_answer(now)
+        if silence is not None:
+            self._timeouts.record_recovery(name, silence, now, stalled=stalled)
         if name not in self._targets:
             del self._watches[name]
         self._skip_if_idle()
 
-    def pinged(self, name: str, now: float) -> None:
+    def handle_ping(self, name: str, now: float) -> None:
         """Handle a signed ping from a member that monitors this node, and align our heartbeats with the sender's."""
-        self._heard(name, now)
+        self._record_heard(name, now)
         # Align heartbeat timing with the sender only if its name hash is higher. Members that aligned with each other
         # in a cycle might never converge.
         follow = is_later(name, self._me.name)
         nearest = name in self._circle.next_after(self._me.name, 1)
-        if (due := self.schedule.pinged(now, nearest=nearest, follow=follow)) is None:
+        due = self.schedule.record_ping(now, nearest=nearest, follow=follow)
+        if due is None:
             return
         # Start the next heartbeat interval early only if all heartbeats are answered. Otherwise an ack that is still
         # waiting in the socket's buffer would be counted as missed.
         if not any(watch.unanswered for watch in self._watches.values()):
             self._tick(due, now)
 
-    def _heard(self, name: str, now: float) -> None:
+    def _record_heard(self, name: str, now: float) -> None:
         """Record the time at which a member answered or pinged this node."""
         if name in self._circle:
             self._quorum.heard.pop(name, None)
@@ -292,21 +296,22 @@ class Monitor:
         """Whether this node currently accuses a member."""
         return name in self._watches and self._watches[name].accused
 
-    def accused(self, name: str, accuser: str, now: float) -> None:
+    def handle_accusation(self, name: str, accuser: str, now: float) -> None:
         """Record another monitor's accusation, and start monitoring the accused member if necessary."""
         self.schedule.wake(now)
-        if (watch := self._start_watching(name, now)) is not None:
-            self._quorum.agreed(watch, accuser, now)
+        watch = self._start_watching(name, now)
+        if watch is not None:
+            self._quorum.record_agreement(watch, accuser, now)
 
     def wire_evidence(self, name: str, answer: WireAnswer, *, own_link_proven: bool, now: float) -> None:
         """Apply the result of the application's ARP or NDP probe of a silent member."""
-        self._quorum.link.probed(now, proven=own_link_proven)
+        self._quorum.link.record_probe_result(now, proven=own_link_proven)
         watch = self._watches.get(name)
         if watch is None or not watch.silent:
             return
-        watch.probed(answer)
+        watch.record_probe_result(answer)
         if answer is WireAnswer.ANSWERED:
-            self._reached_indirectly(watch)
+            self._handle_indirect_reply(watch)
         else:
             self._quorum.judge(watch, now, by_retries=True)
 
@@ -342,7 +347,7 @@ class Monitor:
         member = self._membership.members.get(watch.name)
         if member is None or not member.state.present:
             return
-        watch.asked(now, signed=signed)
+        watch.record_heartbeat(now, signed=signed)
         if self._nonce:
             echo_is_due = watch.echoes.send(self._nonce, now)
             if echo_is_due:
@@ -352,7 +357,7 @@ class Monitor:
 
     def _miss(self, watch: Watch, now: float) -> None:
         self._context.counters.doubts += watch.begin_silence(now)
-        watch.missed(now, proven=self._quorum.proven_since(watch, watch.sent_at))
+        watch.record_miss(now, proven=self._quorum.proven_since(watch, watch.sent_at))
         if watch.misses > _PROBED_MISSES:
             return
         member = self._membership.members[watch.name]
@@ -395,7 +400,9 @@ class Monitor:
                         self._pinger.direct(other, members[other.name], now)
             self._context.emit(SendEcho(member.endpoint.host, watch.echoes.pending))
             self._pinger.direct(watch, member, now)
-            watch.retried(punctual=now - due < QUICK_RETRY_S, proven=self._quorum.link_proven(watch, now))
+            watch.record_retry(
+                punctual=now - due < QUICK_RETRY_S, proven=self._quorum.link_proven(watch, now)
+            )
             self._quorum.judge(watch, now, by_retries=True)
         if self._awaits_echo():
             self._context.timers.set((TimerKind.QUICK_RETRY, 0), now + QUICK_RETRY_S)
@@ -415,9 +422,9 @@ class Monitor:
                     return
                 begun += 1
 
-    def _reached_indirectly(self, watch: Watch) -> None:
+    def _handle_indirect_reply(self, watch: Watch) -> None:
         if watch.misses:
             self._context.counters.vetoes += 1
-        watch.reached_indirectly()
+        watch.record_indirect_reply()
         if watch.name not in self._targets:
             del self._watches[watch.name]

@@ -30,7 +30,7 @@ class Pinger:
     def direct(self, watch: Watch, member: Member, now: float) -> None:
         """Send a UDP ping to a monitored member."""
         ping = self._ping(member, Way.DIRECT, now)
-        watch.loss.sent(ping.seq, now)
+        watch.loss.record_sent(ping.seq, now)
         if watch.accused or member.state is MemberState.SUSPECT:
             # Attach a Suspect message, so that the member can refute it at once. The gossiped copies may have been lost
             # in a partition.

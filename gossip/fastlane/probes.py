@@ -49,7 +49,7 @@ class PendingProbes:
             if now - self._open[oldest].at < LIFETIME_S:
                 break
             del self._open[oldest]
-        sequence = self._context.next_sequence()
+        sequence = self._context.take_sequence()
         self._open[sequence] = _Probe(name, way, now)
         return sequence
 

@@ -30,7 +30,7 @@ class QuickRetries:
         """Whether all allowed retries have been sent since the member stopped answering."""
         return self._sent >= _MOST
 
-    def sent(self, *, punctual: bool, proven: bool) -> None:
+    def record_sent(self, *, punctual: bool, proven: bool) -> None:
         """Record that an unanswered ICMP echo was sent again.
 
         `punctual`: the retry's timer fired on time. Otherwise `misses` does not grow, because a stall of this process
@@ -40,7 +40,7 @@ class QuickRetries:
         self.misses += punctual
         self.with_link = self.with_link + 1 if proven else 0
 
-    def reached(self) -> None:
+    def reset_misses(self) -> None:
         """Reset the miss counts, because the member's kernel has answered or another kind of probe has reached it."""
         self.misses = 0
         self.with_link = 0

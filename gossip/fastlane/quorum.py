@@ -106,9 +106,9 @@ class Quorum:
             isolated=watch.quick.begun and not self._voters(watch.name, now) and self._has_third(watch.name),
         )
 
-    def agreed(self, watch: Watch, accuser: str, now: float) -> None:
+    def record_agreement(self, watch: Watch, accuser: str, now: float) -> None:
         """Record another monitor's accusation, and declare the member dead if that completes the quorum."""
-        watch.accused_by(accuser, now)
+        watch.record_accusation(accuser, now)
         # Check this node's own link again, since it may have failed after this node accused the member. If the check
         # fails, the next heartbeat repeats it.
         if watch.accused and self.link_proven(watch, now):
@@ -184,5 +184,5 @@ class Quorum:
         if self._me.name in watchers:
             start = len(recipients) * watchers.index(self._me.name) // len(watchers)
             recipients = recipients[start:] + recipients[:start]
-        self._membership.dead(declaration, now)
+        self._membership.apply_dead(declaration, now)
         self._flooding.declare(declaration, partial(self._direct.send, recipients, encode(declaration)), now)

@@ -67,7 +67,7 @@ class Rhythm:
         ahead = max(0, int((self._due - now) / self._interval_s))
         return self.rest(max(0, self.skipped - ahead))
 
-    def ticked(self, now: float) -> float:
+    def record_tick(self, now: float) -> float:
         """Record that the heartbeat timer has fired, and return its next deadline.
 
         That is about one interval after the previous deadline, so that delays do not accumulate, but at least half an

@@ -35,14 +35,15 @@ class Schedule:
 
     def end_tick(self, now: float) -> None:
         """Set the timer for the next heartbeat."""
-        self._timers.set(_TICK, self.rhythm.ticked(now))
+        self._timers.set(_TICK, self.rhythm.record_tick(now))
 
     def postpone(self, until: float, now: float) -> bool:
         """Delay the due heartbeat to `until`.
 
         Return False, and change nothing, if the delay is negligible or too long.
         """
-        if postponed := self.rhythm.postpone(until, now):
+        postponed = self.rhythm.postpone(until, now)
+        if postponed:
             self._timers.set(_TICK, until)
         return postponed
 
@@ -60,7 +61,7 @@ class Schedule:
         if self.rhythm.skipped and _TICK in self._timers:
             self._timers.set(_TICK, self.rhythm.wake(now))
 
-    def pinged(self, now: float, *, nearest: bool, follow: bool) -> float | None:
+    def record_ping(self, now: float, *, nearest: bool, follow: bool) -> float | None:
         """Record a ping from a peer that monitors this node.
 
         Return the next heartbeat's deadline if it is close enough to send that heartbeat now, else None.
@@ -68,7 +69,7 @@ class Schedule:
         `follow`: this node aligns its heartbeat timer with the sender's.
         """
         if nearest:
-            self.slots.pinged(now, follow=follow)
+            self.slots.record_ping(now, follow=follow)
             if self.slots.missed_at() is None:
                 self._timers.cancel(_MISSED_SLOT)
         if not follow:

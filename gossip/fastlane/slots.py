@@ -104,7 +104,7 @@ class HeartbeatSlots:
         """How many of its next heartbeats this node may skip, because other monitors send theirs in those intervals."""
         return self._covered if self._place == self._unsigned == 0 else 0
 
-    def pinged(self, now: float, *, follow: bool) -> None:
+    def record_ping(self, now: float, *, follow: bool) -> None:
         """Record a ping from the monitoring peer that directly follows this node in name hash order.
 
         With `follow`, schedule this node's signed pings one heartbeat interval after that peer's. This requires that

@@ -47,22 +47,23 @@ class Silences:
         # is dropped once a later one is at least as long.
         self._ended: deque[tuple[float, int]] = deque()
 
-    def ended(self, intervals: int, now: float) -> None:
+    def record_silence(self, intervals: int, now: float) -> None:
         """Record that the member answered again after a silence of `intervals` heartbeat intervals."""
         intervals = min(intervals, _LONGEST)
         while self._ended and self._ended[-1][1] <= intervals:
             self._ended.pop()
         self._ended.append((now, intervals))
 
-    def refuted(self, now: float) -> None:
+    def record_refutation(self, now: float) -> None:
         """Record that the member was wrongly declared dead, which counts as a silence of the maximum length."""
-        self.ended(_LONGEST, now)
+        self.record_silence(_LONGEST, now)
 
     def longest(self, now: float) -> int:
         """Return the longest silence of the last 10 minutes in heartbeat intervals, or 0."""
-        while self._ended and now - self._ended[0][0] > _MEMORY_S:
-            self._ended.popleft()
-        return self._ended[0][1] if self._ended else 0
+        for ended_at, intervals in self._ended:
+            if now - ended_at <= _MEMORY_S:
+                return intervals
+        return 0
 
 
 class Lateness:
@@ -111,13 +112,15 @@ class Timeouts:
     def __len__(self) -> int:
         return len(self._silences)
 
-    def recovered(self, name: str, seconds: float, now: float, *, stalled: bool) -> None:
+    def record_recovery(self, name: str, seconds: float, now: float, *, stalled: bool) -> None:
         """Record that a member answers again after `seconds` of silence. `stalled`: its kernel still answered ICMP."""
-        self._of(name, now)[stalled].ended(max(1, int(seconds / self._config.pace_s + _EARLY)), now)
+        histories = self._ensure_histories(name, now)
+        histories[stalled].record_silence(max(1, int(seconds / self._config.pace_s + _EARLY)), now)
 
-    def refuted(self, name: str, now: float) -> None:
+    def record_refutation(self, name: str, now: float) -> None:
         """Give a member the longest timeout, because it was wrongly declared dead."""
-        self._of(name, now)[0].refuted(now)
+        machine, _ = self._ensure_histories(name, now)
+        machine.record_refutation(now)
 
     def longest(self, name: str, now: float) -> tuple[int, int]:
         """Return the longest recent silence of a member's machine and of its process alone, in heartbeat intervals."""
@@ -126,7 +129,7 @@ class Timeouts:
         machine, process = self._silences[name]
         return machine.longest(now), process.longest(now)
 
-    def _of(self, name: str, now: float) -> tuple[Silences, Silences]:
+    def _ensure_histories(self, name: str, now: float) -> tuple[Silences, Silences]:
         if name not in self._silences and len(self._silences) >= _MEMBERS_MAX:
             kept = self._silences.items()
             self._silences = {

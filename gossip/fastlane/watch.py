@@ -53,7 +53,7 @@ class Watch:
         """The other monitors that accuse the member, each with the time of its latest accusation."""
         self._quick = QuickRetries()
 
-    def asked(self, now: float, *, signed: bool) -> None:
+    def record_heartbeat(self, now: float, *, signed: bool) -> None:
         """Record that a heartbeat was sent. Unless it is `signed`, it is only an ICMP echo."""
         self._sent_at = now
         self._echo_only = not signed
@@ -62,11 +62,11 @@ class Watch:
         """Update the ICMP echo statistics at the end of a heartbeat interval."""
         self.echoes.count(now, signed_answered=not (self._echo_only or self.unanswered))
 
-    def skipped(self, heartbeats: int) -> None:
+    def record_skipped(self, heartbeats: int) -> None:
         """Record how many heartbeats this node has skipped to save CPU time, while other monitors sent theirs."""
         self._skipped = heartbeats
 
-    def missed_elsewhere(self, at: float) -> None:
+    def record_miss_elsewhere(self, at: float) -> None:
         """Record that the member missed another monitor's heartbeat at `at`.
 
         If it then misses this node's heartbeat too, the length of its silence is measured from `at`.
@@ -74,23 +74,23 @@ class Watch:
         if self._missed_elsewhere_at is None:
             self._missed_elsewhere_at = at
 
-    def answered(self, now: float) -> float | None:
+    def record_answer(self, now: float) -> float | None:
         """Record a direct ack. Return the duration in seconds of the silence that it ends, or None."""
         silence = None if self._first_miss_at is None else now - self._silent_since
         self._heard_at = now
         self._end_silence()
         return silence
 
-    def echoed(self, nonce: bytes) -> None:
+    def record_echo(self, nonce: bytes) -> None:
         """Record an ICMP echo reply. It does not reset `silent`, because it comes from the kernel and is unsigned."""
         if self.echoes.receive(nonce):
             self._clear_skipped()
-            self._quick.reached()
+            self._quick.reset_misses()
             if self._echo_only:
                 # Use the send time, because the reply may be read from the socket long after its arrival.
                 self._heard_at = self._sent_at
 
-    def refused(self) -> None:
+    def record_refusal(self) -> None:
         """Record an ICMP "port unreachable" from the member. It is ignored if the latest heartbeat was answered."""
         self._port_closed |= self.unanswered
 
@@ -102,7 +102,7 @@ class Watch:
         self._silent_since = self._missed_elsewhere_at or self._sent_at
         return True
 
-    def missed(self, now: float, *, proven: bool, skipped: bool = False) -> None:
+    def record_miss(self, now: float, *, proven: bool, skipped: bool = False) -> None:
         """Count a missed heartbeat.
 
         `proven`: another host answered meanwhile, so this node's link works.
@@ -115,25 +115,25 @@ class Watch:
         self._misses += 1
         self._misses_with_link += proven or self._misses == 1
 
-    def retried(self, *, punctual: bool, proven: bool) -> None:
+    def record_retry(self, *, punctual: bool, proven: bool) -> None:
         """Record that an unanswered ICMP echo was sent again, together with a signed ping.
 
         `punctual`: the retry's timer fired on time. `proven`: this node's own link is known to work.
         """
         self._echo_only = False
-        self._quick.sent(punctual=punctual, proven=proven)
+        self._quick.record_sent(punctual=punctual, proven=proven)
 
-    def probed(self, answer: WireAnswer) -> None:
+    def record_probe_result(self, answer: WireAnswer) -> None:
         """Record the result of an ARP or NDP probe of the member."""
         self._wire = answer
 
-    def reached_indirectly(self) -> None:
+    def record_indirect_reply(self) -> None:
         """Reset the missed heartbeats after a reply to an indirect, TCP, ARP or NDP probe. `silent` stays true."""
         self._misses = 0
         self._misses_with_link = 0
         self._clear_skipped()
         self._accused = False
-        self._quick.reached()
+        self._quick.reset_misses()
 
     def accuse(self) -> bool:
         """Mark the member as accused by this node. Return False if it already was."""
@@ -150,7 +150,7 @@ class Watch:
         self._held_back = True
         return first
 
-    def accused_by(self, monitor: str, now: float) -> None:
+    def record_accusation(self, monitor: str, now: float) -> None:
         """Record another monitor's accusation of the member."""
         self._accusers[monitor] = now
 

@@ -158,7 +158,7 @@ class Checks:
     def _hear(self, happening: Happening) -> None:
         match happening.what:
             case MemberDead(view, _):
-                self._dead(happening.member, view.name, view.incarnation)
+                self._check_death(happening.member, view.name, view.incarnation)
             case MemberLeft(view) | MemberJoined(view):
                 pass
             case MemberSuspect(view, _) | MemberAlive(view) | MemberUpdated(view):
@@ -166,7 +166,7 @@ class Checks:
             case _:
                 return
         gone = isinstance(happening.what, MemberDead | MemberLeft)
-        self._incarnation(happening.member, view.name, view.incarnation, gone=gone)
+        self._check_incarnation(happening.member, view.name, view.incarnation, gone=gone)
         if isinstance(happening.what, MemberJoined):
             simulation = self._simulation
             subject_life = simulation.host(view.name).life
@@ -174,7 +174,7 @@ class Checks:
             if key in self._wrongly_dead:
                 self._check_refuted(*key)
 
-    def _incarnation(self, observer: str, subject: str, incarnation: int, *, gone: bool) -> None:
+    def _check_incarnation(self, observer: str, subject: str, incarnation: int, *, gone: bool) -> None:
         now = self._simulation.now
         key = (observer, self._simulation.host(observer).life, subject)
         before, gone_at = self._incarnations.get(key, (0, None))
@@ -186,7 +186,7 @@ class Checks:
             self._violate("incarnation", f"{observer} saw {subject} fall from {before} to {incarnation}")
         self._incarnations[key] = (incarnation, now if gone else None)
 
-    def _dead(self, observer: str, subject: str, incarnation: int) -> None:
+    def _check_death(self, observer: str, subject: str, incarnation: int) -> None:
         simulation = self._simulation
         host = simulation.host(subject)
         declaration = (subject, host.life, incarnation)

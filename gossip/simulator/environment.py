@@ -24,7 +24,7 @@ class Environment(Protocol):
     def delay(self) -> float:
         """The latency of one packet."""
 
-    def loses(self, near: Link, far: Link) -> bool:
+    def draw_loss(self, near: Link, far: Link) -> bool:
         """Decide at random whether a packet between these two links is lost."""
 
     def host_at(self, endpoint: Endpoint) -> Host | None:

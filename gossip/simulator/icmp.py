@@ -16,7 +16,9 @@ class Icmp:
 
     def echo(self, host: Host, target: Host | None, nonce: bytes) -> None:
         """Send an echo request. Whether it is answered is decided at once, which saves a simulation event."""
-        if target is not None and self._passes(host, target):
+        if target is None:
+            return
+        if self._try_pass(host, target):
             self._answer(host, target, nonce, self._simulation.delay())
 
     def refuse(self, host: Host, target: Host) -> None:
@@ -25,17 +27,17 @@ class Icmp:
 
     def _answer(self, host: Host, target: Host, nonce: bytes | None, after_s: float) -> None:
         simulation = self._simulation
-        if target.powered and self._passes(target, host):
+        if not target.powered:
+            return
+        if self._try_pass(target, host):
             read = partial(self._read, host, host.life, target.endpoint.host, nonce)
             simulation.at(after_s + simulation.delay(), partial(self._arrive, host, read))
 
-    def _passes(self, source: Host, target: Host) -> bool:
+    def _try_pass(self, source: Host, target: Host) -> bool:
         filtered = target.icmp_loss and self._rng.random() < target.icmp_loss
-        return not (
-            filtered
-            or source.link.side != target.link.side
-            or self._simulation.loses(source.link, target.link)
-        )
+        if filtered or source.link.side != target.link.side:
+            return False
+        return not self._simulation.draw_loss(source.link, target.link)
 
     def _arrive(self, host: Host, read: "partial[None]") -> None:
         if host.node is not None:

@@ -78,8 +78,8 @@ class Link:
         self._bad = False
         self._switches_at = 0.0
 
-    def loses(self, bursts: Bursts, rng: random.Random, now: float) -> bool:
-        """Whether a datagram that passes at `now` is lost in a loss burst."""
+    def draw_loss(self, bursts: Bursts, rng: random.Random, now: float) -> bool:
+        """Advance the link's loss bursts to `now`, and decide at random whether one of them loses a datagram."""
         while self._switches_at <= now:
             begun = not self._switches_at
             start = now if begun else self._switches_at

@@ -153,7 +153,10 @@ class Simulation:
 
         The last `plain` members behave like plain memberlist, without vipring's metadata and heartbeats.
         """
-        hosts = [self._new_host(name) for name in names]
+        hosts = []
+        for name in names:
+            host = self._add_host(name)
+            hosts.append(host)
         for host in hosts[len(hosts) - plain :]:
             host.plain = True
         versions = self.config.versions.encode()
@@ -177,14 +180,14 @@ class Simulation:
         """
         host = self._hosts.get(name)
         if host is None:
-            host = self._new_host(name)
+            host = self._add_host(name)
             for other in self._hosts.values():
                 other.absent.add(name)
         assert host.node is None, f"{name} runs already"
         host.moved = move
         if move:
             del self._by_endpoint[host.endpoint]
-            host.endpoint = self._new_endpoint()
+            host.endpoint = self._allocate_endpoint()
             self._by_endpoint[host.endpoint] = host
         host.meta = self._usual_meta(host) if meta is None else meta
         host.absent = set(self._hosts) - {name}
@@ -277,7 +280,7 @@ class Simulation:
             host.silent_until = max(host.silent_until, self.now + seconds)
         host.free_at = max(host.free_at, self.now + seconds)
 
-    def loses(self, near: Link, far: Link) -> bool:
+    def draw_loss(self, near: Link, far: Link) -> bool:
         """Decide at random whether a packet from the link `near` to the link `far` is lost."""
         network = self._network
         draw = self._rng.random
@@ -286,9 +289,12 @@ class Simulation:
         if (near.loss_out and draw() < near.loss_out) or (far.loss_in and draw() < far.loss_in):
             return True
         bursts = network.bursts
-        return bursts is not None and (
-            near.loses(bursts, self._rng, self.now) or far.loses(bursts, self._rng, self.now)
-        )
+        if bursts is None:
+            return False
+        lost = near.draw_loss(bursts, self._rng, self.now)
+        if not lost:
+            lost = far.draw_loss(bursts, self._rng, self.now)
+        return lost
 
     def deliver_probe_result(
         self, host: Host, life: int, name: str, answer: WireAnswer, proven: bool
@@ -366,13 +372,13 @@ class Simulation:
         self._counted_at = self.now
         self._running += change
 
-    def _new_endpoint(self) -> Endpoint:
+    def _allocate_endpoint(self) -> Endpoint:
         number = self._addresses
         self._addresses += 1
         return Endpoint(f"198.18.{number >> 8}.{number & 255}", PORT)
 
-    def _new_host(self, name: str) -> Host:
-        host = Host(name, self._new_endpoint(), self.now)
+    def _add_host(self, name: str) -> Host:
+        host = Host(name, self._allocate_endpoint(), self.now)
         self._hosts[name] = host
         self._by_endpoint[host.endpoint] = host
         return host
@@ -537,7 +543,7 @@ class Simulation:
             # Fast path for a lossless network, where only the delay is random.
             self.schedule(leaves + self._delay(), partial(self._deliver, host, target, data))
             return
-        if self.loses(host.link, target.link):
+        if self.draw_loss(host.link, target.link):
             return
         network = self._network
         draw = self._rng.random

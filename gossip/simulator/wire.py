@@ -36,9 +36,8 @@ class Wire:
     def ask(self, host: Host, target: Host, neighbours: Sequence[Host]) -> None:
         """Let `host` probe `target`, and also `neighbours` and the gateway to verify its own link."""
         simulation = self._simulation
-        proven = any(self._answered(host, other) is not None for other in neighbours)
-        proven = proven or self._gateway_answers(host)
-        answered_s = self._answered(host, target)
+        proven = self._try_prove_link(host, neighbours)
+        answered_s = self._send_probes(host, target)
         if answered_s is None:
             answer = WireAnswer.SILENT
             after_s = QUESTIONS * APART_S
@@ -49,7 +48,22 @@ class Wire:
             after_s, partial(simulation.deliver_probe_result, host, host.life, target.name, answer, proven)
         )
 
-    def _answered(self, host: Host, target: Host) -> float | None:
+    def _try_prove_link(self, host: Host, neighbours: Sequence[Host]) -> bool:
+        """Probe each neighbour and then the gateway, until one answers. Return whether one did."""
+        for neighbour in neighbours:
+            answered_s = self._send_probes(host, neighbour)
+            if answered_s is not None:
+                return True
+        return self._try_gateway(host)
+
+    def _try_round_trip(self, near: Link, far: Link) -> bool:
+        """Send a request and its reply. Return whether both arrive."""
+        lost = self._simulation.draw_loss(near, far)
+        if not lost:
+            lost = self._simulation.draw_loss(far, near)
+        return not lost
+
+    def _send_probes(self, host: Host, target: Host) -> float | None:
         """Return the seconds until `target` first answers an ARP or NDP request of `host`, or None if it never does."""
         simulation = self._simulation
         if target.node is None or target.link.side != host.link.side:
@@ -58,16 +72,16 @@ class Wire:
             asked_s = number * APART_S
             if simulation.now + asked_s < target.silent_until:
                 continue
-            if not simulation.loses(host.link, target.link) and not simulation.loses(target.link, host.link):
+            if self._try_round_trip(host.link, target.link):
                 return asked_s + 2 * simulation.network.latency.least_s + self._rng.random() * 0.001
         return None
 
-    def _gateway_answers(self, host: Host) -> bool:
-        simulation = self._simulation
+    def _try_gateway(self, host: Host) -> bool:
         gateway = self._gateway
         if gateway is None or gateway.side != host.link.side:
             return False
-        return any(
-            not simulation.loses(host.link, gateway) and not simulation.loses(gateway, host.link)
-            for _ in range(QUESTIONS)
-        )
+        for _ in range(QUESTIONS):
+            answered = self._try_round_trip(host.link, gateway)
+            if answered:
+                return True
+        return False

@@ -129,7 +129,8 @@ class PacketCodec:
         data = self._wrapped(parts, crc=crc)
         if self.peers is None or not self._seals:
             return (self._header + data,)
-        return [self._sealed(data, key) for key in self.peers.to(to, ping=parts[0][0] == MessageType.PING)]
+        keys = self.peers.take_keys_for(to, ping=parts[0][0] == MessageType.PING)
+        return [self._sealed(data, key) for key in keys]
 
     def _wrapped(self, parts: Sequence[bytes], *, crc: bool) -> bytes:
         data = parts[0] if len(parts) == 1 else compound(parts)
@@ -146,7 +147,9 @@ class PacketCodec:
     def unpack(self, data: bytes, source: Endpoint | None = None) -> Decoded:
         """Read a datagram. Never raises: one bad part does not spoil the others."""
         try:
-            opened = data if self._plain and data and data[0] in _BARE else self._open(data, source)
+            opened = data
+            if not (self._plain and data and data[0] in _BARE):
+                opened = self._open(data, source)
             if opened and opened[0] in _BARE:
                 return Decoded([decode_packet_message(opened)], [])
         except DecodeError as fault:
@@ -186,7 +189,7 @@ class PacketCodec:
                 raise
             return data
         if source is not None:
-            peers.heard(source, opened.key)
+            peers.record_key(source, opened.key)
         return opened.plaintext
 
 

@@ -61,11 +61,11 @@ class PeerKeys:
         known = self._peers.get(peer)
         return known.keys[0] if known is not None else None
 
-    def heard(self, peer: Endpoint, key: bytes) -> None:
+    def record_key(self, peer: Endpoint, key: bytes) -> None:
         """Record that data from `peer` was decrypted with `key`."""
         if not self._keyring.incoming:
             return
-        self.told(peer.host, key)
+        self.record_sender(peer.host, key)
         known = self._peers.get(peer)
         if known is None:
             self._remember(peer, key)
@@ -74,7 +74,7 @@ class PeerKeys:
         if known.keys[0] is not key:
             known.keys = (self._keyring.answering(key),)
 
-    def told(self, host: str, key: bytes) -> None:
+    def record_sender(self, host: str, key: bytes) -> None:
         """Record the sender and encryption key of the message that is being processed.
 
         If the message introduces new members, `met` uses both to guess which key those members hold.
@@ -89,7 +89,7 @@ class PeerKeys:
         if len(self._peers) < self._most:
             self._peers[peer] = _Peer(self._keyring.answering(key))
 
-    def met(self, peer: Endpoint, *, ours: bool) -> None:
+    def guess_key(self, peer: Endpoint, *, ours: bool) -> None:
         """Guess the encryption key of a member that has just joined at `peer`, or whose program may have changed.
 
         `ours` means that the member runs vipring. It then holds the key of the message that introduced it, unless that
@@ -110,8 +110,11 @@ class PeerKeys:
         if told_by != peer.host:
             self._peers.pop(peer, None)
 
-    def to(self, peer: Endpoint, *, ping: bool) -> tuple[bytes, ...]:
-        """Return the keys for a packet to `peer`, which gets one copy per key. `ping`: a reply is expected."""
+    def take_keys_for(self, peer: Endpoint, *, ping: bool) -> tuple[bytes, ...]:
+        """Return the keys for a packet to `peer`, which gets one copy per key.
+
+        With `ping`, a reply is expected, and the packet is counted as unanswered until the peer is heard.
+        """
         known = self._peers.get(peer)
         if known is None or known.unheard >= _UNHEARD:
             # Send one copy per candidate key. MetalLB-only keys go first, because a vipring peer would adopt the key of

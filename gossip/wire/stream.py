@@ -159,13 +159,13 @@ class StreamReader:
         Raises:
             DecodeError: the stream is invalid, and must be closed.
         """
-        message = self._taken(data)
+        message = self._consume(data)
         if isinstance(message, Compressed):
             self._expansion = _Expansion(message, self._config)
             return self.step()
         return message
 
-    def _taken(self, data: bytes) -> StreamMessage | Compressed | None:
+    def _consume(self, data: bytes) -> StreamMessage | Compressed | None:
         self.buffered += len(data)
         if self.buffered > self._config.max_stream_bytes + _FRAME_HEAD:
             raise DecodeError(RejectReason.TOO_LARGE, f"more than {self._config.max_stream_bytes} bytes")
@@ -261,7 +261,8 @@ class _MessageReader:
             self._header = self._checked(message)
         header = self._header
         if isinstance(header, UserHeader):
-            return User(bytes(self._payload)) if self._read_payload(header.length) else None
+            complete = self._read_payload(header.length)
+            return User(bytes(self._payload)) if complete else None
         while len(self._states) < header.nodes:
             self._states.append(from_object(self._unpacker.unpack(), NodeState))
         if not self._read_payload(header.user_state_len):

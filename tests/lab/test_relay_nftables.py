@@ -33,7 +33,7 @@ def scripts() -> Iterator[str]:
             text = rules.script(version, timeouts=TIMEOUTS, tag=0x8123, **change)
             # Tee flushes only the chains that it has found, and here it has found none.
             flush = f"flush table {'ip' if version == 4 else 'ip6'} {rules.TABLE}\n" * change["keep_elements"]
-            yield flush + Tee(version, []).script(text) if tee else text
+            yield flush + Tee(version, []).rewrite_script(text) if tee else text
         yield rules.sets_script(version, spreading=True)
 
 

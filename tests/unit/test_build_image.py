@@ -22,7 +22,7 @@ from tools.build_image import (
     full_name,
     image_name,
     pip_settings,
-    pip_volumes,
+    prepare_pip_volumes,
 )
 from vipring import __version__
 
@@ -95,7 +95,7 @@ def test_pip_finds_the_users_settings_in_the_build(tmp_path, monkeypatch):
         "extra-index-url": "\nhttps://c\nhttps://d",
     }
     directory = tmp_path / "pip"
-    volumes = pip_volumes(directory, settings, {"SSL_CERT_FILE": str(authorities)})
+    volumes = prepare_pip_volumes(directory, settings, {"SSL_CERT_FILE": str(authorities)})
     mounted = {target: source for source, target, _ in (volume.split(":") for volume in volumes)}
     assert mounted[str(wheels)] == str(wheels)
     assert mounted["/root/.netrc"] == str(tmp_path / ".netrc")

@@ -92,9 +92,9 @@ def read_update(body: bytes, *, internal: bool, four_byte_asn: bool) -> Received
     reading = _Reading(internal=internal, as_bytes=4 if four_byte_asn else 2)
     reading.withdrawn = count(withdrawn, Family.IPV4)
     reading.announced = count(prefixes, Family.IPV4)
-    reading.attributes(attributes)
+    reading.read_attributes(attributes)
     if reading.announced:
-        reading.missing(next_hop=bool(prefixes))
+        reading.check_mandatory(next_hop=bool(prefixes))
     return Received(reading.announced, reading.withdrawn, reading.treatment, reading.problem)
 
 
@@ -118,48 +118,48 @@ class _Reading:
         self._as_bytes = as_bytes
         self._seen: set[int] = set()
 
-    def attributes(self, data: bytes) -> None:
+    def read_attributes(self, data: bytes) -> None:
         while data:
             flags = data[0]
             size = 2 if flags & LONG else 1
             start = 2 + size
             length = int.from_bytes(data[2:start])
             if len(data) < start + length or len(data) < start:
-                self._broken(Treatment.IGNORED, "an attribute is cut off")
+                self._record_error(Treatment.IGNORED, "an attribute is cut off")
                 return
             self._take(flags, data[1], data[start : start + length])
             data = data[start + length :]
 
-    def missing(self, *, next_hop: bool) -> None:
+    def check_mandatory(self, *, next_hop: bool) -> None:
         """Record an error if a mandatory path attribute is missing. With `next_hop`, NEXT_HOP is mandatory too."""
         wanted = [Attribute.ORIGIN, Attribute.AS_PATH]
         wanted += [Attribute.NEXT_HOP] if next_hop else []
         wanted += [Attribute.LOCAL_PREF] if self._internal else []
         for kind in wanted:
             if kind not in self._seen:
-                self._broken(Treatment.IGNORED, f"{kind.name} is missing")
+                self._record_error(Treatment.IGNORED, f"{kind.name} is missing")
 
     def _take(self, flags: int, kind: int, value: bytes) -> None:
         if kind in self._seen:
             if kind in (Attribute.REACH, Attribute.UNREACH):
                 raise PeerError(Code.UPDATE, 1, f"attribute {kind} comes twice")
-            self._broken(Treatment.TAKEN_WITHOUT, f"attribute {kind} comes twice")
+            self._record_error(Treatment.TAKEN_WITHOUT, f"attribute {kind} comes twice")
             return
         self._seen.add(kind)
         rule = _RULES.get(kind)
         if kind in (Attribute.REACH, Attribute.UNREACH):
-            self._prefixes(kind, value)
+            self._count_prefixes(kind, value)
         elif rule is None:
             if not flags & OPTIONAL:
                 raise PeerError(Code.UPDATE, 2, f"well-known attribute {kind}", bytes([flags, kind]))
         elif rule.internal and not self._internal:
             pass
         elif flags & (OPTIONAL | TRANSITIVE) != FLAGS[kind]:
-            self._broken(rule.broken, f"{Attribute(kind).name} has wrong flags")
+            self._record_error(rule.broken, f"{Attribute(kind).name} has wrong flags")
         elif not rule.valid(value, self._as_bytes):
-            self._broken(rule.broken, f"{Attribute(kind).name} is malformed")
+            self._record_error(rule.broken, f"{Attribute(kind).name} is malformed")
 
-    def _prefixes(self, kind: int, value: bytes) -> None:
+    def _count_prefixes(self, kind: int, value: bytes) -> None:
         """Count the prefixes of MP_REACH_NLRI or MP_UNREACH_NLRI (RFC 4760). Unsupported families are ignored."""
         if len(value) < (5 if kind == Attribute.REACH else 3):
             raise PeerError(Code.UPDATE, 9, f"attribute {kind} is cut off")
@@ -176,7 +176,7 @@ class _Reading:
         else:
             self.withdrawn += found
 
-    def _broken(self, treatment: Treatment, problem: str) -> None:
+    def _record_error(self, treatment: Treatment, problem: str) -> None:
         """Record an error of the UPDATE, keeping only the most severe one (RFC 7606 section 3 h)."""
         if treatment > self.treatment:
             self.treatment = treatment

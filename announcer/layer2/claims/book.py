@@ -172,7 +172,7 @@ class ClaimBook:
                 self._machine.start_fresh(address, claim, now, Reason.LINK_NOT_PROVEN)
 
     def sole_homes(self) -> set[int]:
-        """Return the interfaces that are this node's only link to the segment of some claimed address."""
+        """Return the interfaces that are this node's only link to the segment of some claimed address (cached)."""
         # This is called every second, so the result is cached to keep an idle responder from scanning all addresses.
         if self._sole_homes_of != self._revisions():
             self._sole_homes_of = self._revisions()
@@ -190,7 +190,7 @@ class ClaimBook:
 
     # The methods below update the claims from received ARP or NDP frames.
 
-    def asked(self, address: bytes, trailer: Trailer, now: float) -> bool:
+    def handle_probe(self, address: bytes, trailer: Trailer, now: float) -> bool:
         """Handle a member's probe. Return True if the reply must allow that member to take the address over."""
         claim = self._claims.get(address)
         if claim is None:
@@ -204,7 +204,7 @@ class ClaimBook:
             self._machine.steps.schedule(address, claim, now + CONTEST_S)
         return False
 
-    def heard_unknown_speaker(self, interface: int, now: float) -> None:
+    def record_unknown_speaker(self, interface: int, now: float) -> None:
         """Record that a speaker which cannot be identified has advertised its presence on the interface.
 
         This postpones the timeout of handovers there, because that speaker may be the successor.
@@ -244,7 +244,7 @@ class ClaimBook:
         claim = self._claims.get(address)
         return claim.recent_nonces() if claim is not None else []
 
-    def answered(self, address: bytes, name: bytes, now: float, *, go: bool) -> None:
+    def handle_answer(self, address: bytes, name: bytes, now: float, *, go: bool) -> None:
         """Handle a member's verified reply to a probe. `go`: the member releases the address."""
         claim = self._claims.get(address)
         if claim is not None and claim.state is State.HANDING_OVER and not go:
@@ -254,7 +254,7 @@ class ClaimBook:
         if go:
             self._machine.announce(address, claim, Reason.TOLD_TO, now, name)
             return
-        self._machine.holders.answered(address, name)
+        self._machine.holders.record_answer(address, name)
         if claim.state is not State.HELD:
             self._machine.hold(address, claim, name, Reason.HOLDER_ANSWERS, now)
             if not self._neighbours.ring.is_alive(name):
@@ -266,14 +266,14 @@ class ClaimBook:
         """Re-announce all addresses after a partition may have healed, so that duplicate owners notice each other."""
         self._reannouncements.repeat_all(now)
 
-    def gateway_back(self, interface: int, now: float) -> None:
+    def handle_gateway_return(self, interface: int, now: float) -> None:
         """Schedule a re-announcement of the addresses, because an unreachable gateway replies again.
 
         Other hosts may have been cut off together with the gateway, and have missed announcements meanwhile.
         """
-        self._reannouncements.gateway_back(interface, now)
+        self._reannouncements.handle_gateway_return(interface, now)
 
-    def offered(self, address: bytes, trailer: Trailer, now: float) -> None:
+    def handle_offer(self, address: bytes, trailer: Trailer, now: float) -> None:
         """Handle a member's signed request that this node take over an address. It is ignored without a claim.
 
         Two members that disagree about the election can each offer the address to the other. The higher-ranked member
@@ -294,7 +294,7 @@ class ClaimBook:
             claim.taken = now
             self._machine.outputs.append(Reannounce(address))
 
-    def offered_elsewhere(self, interface: int, address: bytes, name: bytes, now: float) -> None:
+    def handle_offer_elsewhere(self, interface: int, address: bytes, name: bytes, now: float) -> None:
         """Handle a member's handover offer that arrived on an interface outside the address's segment.
 
         The member keeps answering until it sees this node announce the address, but this node's broadcasts may not
@@ -310,7 +310,7 @@ class ClaimBook:
         elif claim.state is State.ANNOUNCING:
             self._neighbours.sender.announce_to(interface, address, name)
 
-    def found(self, address: bytes, trailer: Trailer, now: float) -> None:
+    def handle_second_owner(self, address: bytes, trailer: Trailer, now: float) -> None:
         """Handle a second owner: another member has replied to a probe for an address that this node answers for.
 
         The reply is treated like an announcement by that member, except during a handover. Then this node waits for a
@@ -318,9 +318,9 @@ class ClaimBook:
         """
         claim = self._claims.get(address)
         if claim is not None and claim.state is not State.HANDING_OVER:
-            self.announced(address, trailer, now)
+            self.handle_announcement(address, trailer, now)
 
-    def announced(self, address: bytes, trailer: Trailer, now: float) -> None:
+    def handle_announcement(self, address: bytes, trailer: Trailer, now: float) -> None:
         """Handle another member's verified announcement of an address."""
         self._machine.history.record(address, Notice.ANNOUNCED, now)
         claim = self._claims.get(address)
@@ -348,7 +348,7 @@ class ClaimBook:
             # Announce again later: hosts may have received the rival's frame after ours, and they keep the last MAC.
             self._machine.steps.schedule(address, claim, claim.contested + REANNOUNCE_S)
 
-    def answered_unsigned(
+    def handle_unsigned_answer(
         self, frame: Said, now: float, *, marked: bool = False, plain: bool = False
     ) -> None:
         """Handle a reply that no responder of this ring signed, perhaps for an address that this node probes for.
@@ -363,22 +363,22 @@ class ClaimBook:
         mac = frame.sender_mac
         claim = self._claims.get(address)
         if claim is None or claim.state is not State.ASKING or self._neighbours.selection.is_mine(mac):
-            self.announced_unsigned(frame, now, marked=marked, plain=plain)
+            self.handle_unsigned_announcement(frame, now, marked=marked, plain=plain)
             return
         self._machine.outputs.append(Alarm(address, mac, marked))
         if self._neighbours.members.member_with(mac, now) is not None:
             self.strangers.member_heard(address, claim, mac, now)
             self.probe_at(address, mac)
         else:
-            self.strangers.replied(address, claim, mac, now, marked=marked, plain=plain)
+            self.strangers.handle_reply(address, claim, mac, now, marked=marked, plain=plain)
 
-    def announced_unsigned(
+    def handle_unsigned_announcement(
         self, frame: Said, now: float, *, marked: bool = False, plain: bool = False
     ) -> None:
         """Handle a gratuitous ARP or NDP frame that no responder of this ring signed.
 
         If this node owns the address, it keeps it and reports a conflict. `marked` and `plain` are as in
-        `answered_unsigned`.
+        `handle_unsigned_answer`.
 
         During a handover, the frame is taken for the successor's takeover in two cases. One is that this speaker is
         shutting down, and may be replaced by another implementation such as MetalLB. The other is that no live
@@ -396,9 +396,9 @@ class ClaimBook:
         ):
             self._machine.end(address, claim, Reason.TAKEN_OVER)
         elif claim.state is State.CONFLICTED:
-            self.strangers.still_there(address, claim, mac, now, marked=marked)
+            self.strangers.follow_conflict(address, claim, mac, now, marked=marked)
         elif claim.state in ANSWERING and not plain:
-            self.strangers.came_later(address, mac, now)
+            self.strangers.handle_latecomer(address, mac, now)
         if claim.state is State.ANNOUNCING:
             self._machine.outputs.append(Alarm(address, mac, marked))
 

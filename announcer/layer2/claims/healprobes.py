@@ -97,7 +97,7 @@ class HealProbes:
         self._rotation: deque[bytes] = deque()
         self._due = 0.0
 
-    def gone(self, names: Iterable[bytes], now: float, *, left: bool = False) -> None:
+    def start_probing(self, names: Iterable[bytes], now: float, *, left: bool = False) -> None:
         """Start probing members that are no longer alive in the ring.
 
         They count as unreachable at once, unless they `left` gracefully. A leaving member keeps replying until it has
@@ -123,7 +123,7 @@ class HealProbes:
             first = now + self._interval_s() * self._entropy(1)[0] / 256
             self._due = min(self._due, first) if probing else first
 
-    def started(self, name: bytes, now: float) -> None:
+    def record_start(self, name: bytes, now: float) -> None:
         """Record that a member's speaker has just started, so that its join is not taken for a healed partition.
 
         Nothing is recorded for a member that was declared dead. It may have been partitioned instead, and have
@@ -146,12 +146,15 @@ class HealProbes:
         healed = False
         large = self._ring.living - len(names) >= MANY
         for name in names:
-            restarted = now - self._left.pop(name, float("-inf")) <= REBOOTED_S
-            new = now - self._started.pop(name, float("-inf")) <= JOINS_WITHIN_S
+            left_at = self._left.pop(name, float("-inf"))
+            started_at = self._started.pop(name, float("-inf"))
+            restarted = now - left_at <= REBOOTED_S
+            new = now - started_at <= JOINS_WITHIN_S
             elsewhere = large and not self._members.was_heard(name)
             healed |= not (restarted or new or elsewhere)
             self._died.pop(name, None)
-            if self._lost.pop(name, None) is not None:
+            lost = self._lost.pop(name, None)
+            if lost is not None:
                 self._rotation.remove(name)
         return healed
 
@@ -160,7 +163,7 @@ class HealProbes:
         lost = self._lost.get(name)
         return lost.nonce if lost is not None and lost.nonce else None
 
-    def answered(self, name: bytes, now: float) -> bool:
+    def handle_answer(self, name: bytes, now: float) -> bool:
         """Handle a member's verified reply. True if the member had been silent, so that a partition has healed."""
         lost = self._lost.get(name)
         if lost is None:
@@ -176,7 +179,7 @@ class HealProbes:
         lost.misses = 0
         return misses >= SILENT
 
-    def greeted(self, name: bytes, now: float) -> bool:
+    def handle_hello(self, name: bytes, now: float) -> bool:
         """Handle a frame in which a member that was declared dead advertises its presence on the segment.
 
         Returns True if that shows a healed partition. The first such frame is treated as a reply to a probe. Further
@@ -185,7 +188,7 @@ class HealProbes:
         lost = self._lost.get(name)
         if lost is None or lost.greeted:
             return False
-        ended = self.answered(name, now)
+        ended = self.handle_answer(name, now)
         lost.greeted = True
         return ended
 

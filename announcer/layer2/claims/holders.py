@@ -93,7 +93,7 @@ class Holders:
         if holder is not None and holder.polling and address in holder.probed:
             yield holder.nonce
 
-    def answered(self, address: bytes, name: bytes) -> None:
+    def record_answer(self, address: bytes, name: bytes) -> None:
         """Record the member's verified reply for the address."""
         holder = self._holders.get(name)
         if holder is not None:

@@ -149,7 +149,8 @@ class ClaimMachine:
 
     def accept_offer(self, address: bytes, claim: Claim, owner: bytes, now: float) -> None:
         """Take over an address that its owner offers, unless the ARP limit has no room. The owner repeats its offer."""
-        if self._limit.claim_at(1) <= now:
+        free_at = self._limit.request_claim_time(1)
+        if free_at <= now:
             self._limit.reserve(self._neighbours.selection.home(address), 1)
             self.announce(address, claim, Reason.TOLD_TO, now, owner)
 
@@ -294,7 +295,7 @@ class ClaimMachine:
             # These are retries after a conflict, which may last for ever. So give them a low priority.
             free_at = self._limit.free_at(Use.ROUTINE, _TAKEOVER_FRAMES)
         else:
-            free_at = self._limit.claim_at(_TAKEOVER_FRAMES)
+            free_at = self._limit.request_claim_time(_TAKEOVER_FRAMES)
         if free_at > now:
             if claim.started < claim.since:
                 # No probe has been sent yet. Move the claim's start, so that this wait does not count as unanswered.

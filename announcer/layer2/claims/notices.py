@@ -44,7 +44,7 @@ class Notices:
             and self._neighbours.sender.limit.free_at(Use.ROUTINE) <= now
         )
 
-    def host_heard(self, address: bytes, now: float) -> None:
+    def handle_host_frame(self, address: bytes, now: float) -> None:
         """Broadcast a notice about a claimed address that another host uses, if one is due."""
         if self.is_due(address, now):
             first, _ = self._sent.get(address, (now, now))

@@ -69,7 +69,7 @@ class Reannouncements:
         if self._repeats and self._repeat_due is None:
             self._repeat_due = max(now, self._last + REANNOUNCE_S)
 
-    def gateway_back(self, interface: int, now: float) -> None:
+    def handle_gateway_return(self, interface: int, now: float) -> None:
         """Schedule a re-announcement of all addresses, because the interface's gateway is reachable again.
 
         Nothing happens unless this node answers for an address on that interface's segment.

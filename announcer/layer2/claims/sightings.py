@@ -21,7 +21,7 @@ class Sightings:
         self._ends = 0.0
         self._new: list[tuple[bytes, bytes, float]] = []
 
-    def announced(self, address: bytes, name: bytes, now: float) -> None:
+    def record_announcement(self, address: bytes, name: bytes, now: float) -> None:
         """Queue a report that the member `name` announced the address. Repeats are suppressed for up to WINDOW_S."""
         self.expire(now)
         if self._last.get(address) == name or self._reports == MAX_REPORTS:

@@ -44,7 +44,7 @@ class Strangers:
 
     # The methods below handle unsigned frames.
 
-    def replied(
+    def handle_reply(
         self, address: bytes, claim: Claim, mac: bytes, now: float, *, marked: bool, plain: bool
     ) -> None:
         """Handle a reply to a probing claim from a MAC that is no known speaker's.
@@ -72,7 +72,7 @@ class Strangers:
         self._machine.leave_to_host(address, claim, now)
         self._wait(address, claim, now, marked=marked)
 
-    def still_there(self, address: bytes, claim: Claim, mac: bytes, now: float, *, marked: bool) -> None:
+    def follow_conflict(self, address: bytes, claim: Claim, mac: bytes, now: float, *, marked: bool) -> None:
         """Handle an unsigned frame for a conflicted address. If the address has moved to another MAC, follow it."""
         if self._neighbours.members.member_with(mac, now) is not None:
             self.member_heard(address, claim, mac, now)
@@ -90,14 +90,14 @@ class Strangers:
         if mac == claim.stranger:
             self._wait(address, claim, now, marked=marked)
 
-    def came_later(self, address: bytes, mac: bytes, now: float) -> None:
+    def handle_latecomer(self, address: bytes, mac: bytes, now: float) -> None:
         """Handle an unsigned frame for an address that this node answers for.
 
         Tell the members that it is the cluster's.
         """
         notices = self._machine.notices
         if notices.is_due(address, now) and self._neighbours.members.member_with(mac, now) is None:
-            notices.host_heard(address, now)
+            notices.handle_host_frame(address, now)
 
     def member_heard(self, address: bytes, claim: Claim, mac: bytes, now: float) -> None:
         """Handle a frame from a member's MAC. If the claim took that MAC for a foreign host's, end its wait."""
@@ -119,7 +119,7 @@ class Strangers:
         else:
             self._history.record(address, Notice.WAITING, now)
             self._machine.host_polls.restart(address, now)
-        self._machine.notices.host_heard(address, now)
+        self._machine.notices.handle_host_frame(address, now)
 
     def _may_be_unknown_member(self, address: bytes) -> bool:
         """Whether an unsigned reply may be a member's: one's MAC is unknown, and the network may strip signatures.
@@ -143,12 +143,12 @@ class Strangers:
         for address in self._machine.host_polls.addresses():
             self.member_heard(address, self._machine.claims[address], mac, now)
 
-    def queried(self, interface: int, address: bytes, name: bytes, now: float) -> None:
+    def handle_query(self, interface: int, address: bytes, name: bytes, now: float) -> None:
         """Handle a probe by a member that does not know the address's past. Only a wait is worth a reply."""
         if self._history.of(address, now) is not Notice.ANNOUNCED:
             self._reply(interface, address, name, now)
 
-    def notified(self, interface: int, address: bytes, name: bytes, notice: Notice, now: float) -> None:
+    def handle_notice(self, interface: int, address: bytes, name: bytes, notice: Notice, now: float) -> None:
         """Handle a member's verified notice. Correct that member if it waits for an address that was announced."""
         claim = self._machine.claims.get(address)
         before = self._history.of(address, now)
@@ -160,7 +160,7 @@ class Strangers:
             self._reply(interface, address, name, now)
             if claim is not None:
                 # The other members may have believed the wrong notice.
-                self._machine.notices.host_heard(address, now)
+                self._machine.notices.handle_host_frame(address, now)
         elif claim is None or claim.conflicted is None:
             # A claim that waits for the host itself knows better how long that has been silent.
             self._history.record(address, notice, now)

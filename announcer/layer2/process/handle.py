@@ -232,7 +232,10 @@ class Responder:
         self._child.try_send(Renew(*self._stamp()))
 
     def events(self) -> list[ResponderEvent]:
-        """What the responder reported, oldest first. A long backlog takes several calls. Exited comes once, last."""
+        """Take the events that the responder has reported, oldest first, and apply them to this handle's state.
+
+        A long backlog takes several calls. Exited comes once, last.
+        """
         if self._child.ended:
             return []
         events = self._child.receive()
@@ -248,7 +251,7 @@ class Responder:
                 self._intents.clear()
                 self._dirty.clear()
             elif isinstance(event, ClaimChanged) and event.state is State.IDLE:
-                self._released(event.address.packed)
+                self._forget_handover(event.address.packed)
             elif isinstance(event, Exited):
                 self.close()
                 return events[: index + 1]
@@ -275,7 +278,7 @@ class Responder:
             self._child.send(part)
         self._push()
 
-    def _released(self, address: bytes) -> None:
+    def _forget_handover(self, address: bytes) -> None:
         """Forget a finished handover, unless the caller has since requested something else for the address."""
         intent = self._intents.get(address)
         if intent is not None and intent.action is _Action.HAND_OVER and address not in self._dirty:
@@ -289,7 +292,8 @@ class Responder:
 
     def _push(self) -> None:
         """Send queued commands, then changes of addresses. If the socket is full, the rest waits for the next call."""
-        if not self._child.flush() or not self._dirty:
+        flushed = self._child.flush()
+        if not flushed or not self._dirty:
             return
         by_intent: dict[_Intent, list[bytes]] = {}
         for address in self._dirty:

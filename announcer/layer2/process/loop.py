@@ -138,14 +138,19 @@ class _Loop:
         now = monotonic()
         self._core.observe(now)
         idle = now < self._due_at and not self._core.waits
-        if idle and (not ready or (ready is self._only_commands and self._read_renewal(now))):
+        done = idle and not ready
+        if idle and ready is self._only_commands:
+            done = self._read_renewal(now)
+        if done:
             self._wake_at = min(self._due_at, now + _MAX_SLEEP_S)
             return True
         # Back pressure: read no commands while the speaker is not reading this process's events. If that lasts, the
         # unread renewals let the watchdog timer expire.
         listen = not self._channel.congested and (self._core.stalled or self._channel.fileno() in ready)
-        if listen and not self._read_commands(now):
-            return False
+        if listen:
+            connected = self._read_commands(now)
+            if not connected:
+                return False
         if self._routes is not None and self._routes.fileno() in ready:
             self._read_routes(now)
         if self._retry_at is not None and now >= self._retry_at:
@@ -281,7 +286,8 @@ class _Loop:
         self._core.set_gateways(read_gateways(wanted.values(), self._version), now=now)
         used = [view for view in wanted.values() if view.index in self._sockets]
         self._core.set_down(found.down, now=now)
-        self._core.set_interfaces(used, now=now, successors=table.successors())
+        successors = table.update_successors()
+        self._core.set_interfaces(used, now=now, successors=successors)
         names = table.names()
         self._core.set_links(names, now=now, unusable=found.unusable)
         self._failed = {name: detail for name, detail in self._failed.items() if name in names}
@@ -351,7 +357,10 @@ class _Loop:
             if self._core.observe(now):
                 return
             sender = self._sockets.get(due.interface)
-            self._core.frame_sent(due, success=sender is not None and _send(sender, frame), now=now)
+            success = False
+            if sender is not None:
+                success = _send(sender, frame)
+            self._core.frame_sent(due, success=success, now=now)
 
 
 def _wire(version: int) -> Wire:

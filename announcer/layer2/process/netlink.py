@@ -199,10 +199,11 @@ class LinkMonitor:
         """Apply one netlink datagram to the table. Return the next request to send, if any. Never raises."""
         request = None
         for notice in parse(data):
+            follow_up = None
             match notice:
                 case LinkSet(link):
                     if self.table.set_link(link):
-                        request = self.restart() or request
+                        follow_up = self.restart()
                 case LinkGone(index):
                     self.table.remove_link(index)
                 case AddressSet(index, address):
@@ -210,10 +211,11 @@ class LinkMonitor:
                 case AddressGone(index, address):
                     self.table.remove_address(index, address)
                 case Inconsistent():
-                    request = self.restart() or request
+                    follow_up = self.restart()
                 case DumpDone(sequence, error):
                     if sequence == self._sequence and self._dumping is not None:
-                        request = self._dump_done(error) or request
+                        follow_up = self._finish_dump(error)
+            request = follow_up or request
         return request
 
     def _request(self, kind: Literal["links", "addresses"]) -> bytes:
@@ -221,7 +223,7 @@ class LinkMonitor:
         self._sequence += 1
         return dump_request(kind, sequence=self._sequence)
 
-    def _dump_done(self, error: int) -> bytes | None:
+    def _finish_dump(self, error: int) -> bytes | None:
         ended = self._dumping
         self._dumping = None
         if error:

@@ -82,7 +82,7 @@ class PingSockets:
         ours = ready & self._sockets.keys() if self.pause_ends is None else ()
         for descriptor in ours:
             self._answer(*self._sockets[descriptor])
-            self.pause_ends = self._core.pings.paused_until(monotonic())
+            self.pause_ends = self._core.pings.refill(monotonic())
             if self.pause_ends is not None:
                 for each in self._sockets:
                     self._poll.unregister(each)

@@ -127,8 +127,8 @@ class ArpLimit:
                 at = max(at, times[-too_many])
         return at
 
-    def claim_at(self, frames: int) -> float:
-        """Return when a claim's frames may be sent. Until then, less urgent frames are held back to leave it room."""
+    def request_claim_time(self, frames: int) -> float:
+        """Return when a claim's frames may be sent, and hold back less urgent frames until then to leave it room."""
         overdue = self._claims_wait_since + 2 * _STARVED_S < self._now <= self._claims_wait_until
         at = self.free_at(Use.OVERDUE_CLAIM if overdue else Use.CLAIM, frames)
         if at <= self._now or self._claims_wait_until < self._now:
@@ -139,7 +139,8 @@ class ArpLimit:
 
     def count(self, interface: int) -> None:
         """Count a frame that is sent now."""
-        if (port := self._port(interface)) is not None:
+        port = self._ensure_port(interface)
+        if port is not None:
             self._add(port.sent, COUNTED_S)
             self._add(port.with_reserved, COUNTED_S)
 
@@ -154,7 +155,7 @@ class ArpLimit:
 
     def reserve(self, interfaces: Iterable[int], frames: int) -> None:
         """Keep room on each interface for frames that are about to follow."""
-        for port in filter(None, map(self._port, interfaces)):
+        for port in filter(None, map(self._ensure_port, interfaces)):
             for _ in range(frames):
                 self._add(port.with_reserved, _RESERVED_S)
 
@@ -174,7 +175,7 @@ class ArpLimit:
             self.count(view.index)
         return reply
 
-    def _port(self, interface: int) -> _Port | None:
+    def _ensure_port(self, interface: int) -> _Port | None:
         if not self.frames_per_s or interface not in self._interfaces:
             return None
         return self._ports.setdefault(self._interfaces[interface].mac, _Port())

@@ -110,9 +110,10 @@ class MemberProbes:
         window = self._open.get(name)
         return window.nonce if window is not None else None
 
-    def answered(self, name: bytes) -> None:
+    def record_answer(self, name: bytes) -> None:
         """A member has replied. The caller has verified the signature."""
-        if self._open.pop(name, None) is not None:
+        finished = self._open.pop(name, None)
+        if finished is not None:
             self._results.append(Evidence(name, Answer.ANSWERED, proven=True))
 
     def restart(self, now: float) -> None:

@@ -41,11 +41,11 @@ class GatewayLoss:
         self._replies: deque[tuple[float, int]] = deque(maxlen=_REPLIES)
         """Each reply's time, and the number of probes since the reply before it."""
 
-    def sent(self) -> None:
+    def record_sent(self) -> None:
         """Record a probe."""
         self._probes += 1
 
-    def answered(self, now: float) -> None:
+    def record_answer(self, now: float) -> None:
         """Record a reply."""
         self._replies.append((now, min(self._probes, _LONGEST_GAP + 1)))
         self._probes = 0

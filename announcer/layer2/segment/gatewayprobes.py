@@ -100,7 +100,7 @@ class GatewayProbes:
             return BROADCAST
         if not self.probed:
             return None
-        self.loss.sent()
+        self.loss.record_sent()
         return self.probed[0]
 
     def take_extra_target(self, now: float) -> bytes | None:
@@ -119,14 +119,14 @@ class GatewayProbes:
 
     def _count_probe(self) -> None:
         self.unanswered += 1
-        self.loss.sent()
+        self.loss.record_sent()
 
     def is_silent(self, now: float) -> bool:
         """Whether the gateway counts as unreachable: it has missed more probes than packet loss would explain."""
         misses, seconds = GATEWAY_SILENT
         return self.unanswered > misses and now - self.silent >= seconds
 
-    def answered(self, mac: bytes) -> bool:
+    def accept_reply(self, mac: bytes) -> bool:
         """Handle a reply for the gateway's IP address, and return whether `mac` is accepted as the gateway's.
 
         It is accepted only if it was probed by unicast, because an ARP cache or a proxy may answer a broadcast.
@@ -139,7 +139,7 @@ class GatewayProbes:
         self.probed = [mac]
         return True
 
-    def answered_broadcast(self, mac: bytes) -> bool:
+    def handle_broadcast_reply(self, mac: bytes) -> bool:
         """Handle a reply to a broadcast probe. Return True if the caller must verify the sender by a unicast probe."""
         if (
             not self.broadcasting
@@ -147,5 +147,5 @@ class GatewayProbes:
         ):
             return False
         self.probed.append(mac)
-        self.loss.sent()
+        self.loss.record_sent()
         return True

@@ -94,7 +94,9 @@ class Groups:
             if index not in self._selection.interfaces:
                 del self._queriers[index]
                 self._v1_unsent.pop(index, None)
-            elif due := querier.take_due(self._wanted, now):
+                continue
+            due = querier.take_due(self._wanted, now)
+            if due:
                 self._report_on(index, due, now, asked=True)
         again = self._again_at is not None and now >= self._again_at
         if self._wanted and now >= self._all_at:

@@ -122,7 +122,7 @@ class Hellos:
         """Whether this speaker has just started, and has not answered for any address yet."""
         return self._starting and now - self._introduced < STARTING_S
 
-    def answering(self) -> None:
+    def record_answering(self) -> None:
         """Record that this speaker answers for an address. It then stops telling members that it has just started."""
         self._starting = False
 
@@ -138,7 +138,7 @@ class Hellos:
         """
         self._sender.hello(interface, None, welcome=True, starting=self.is_starting(now))
 
-    def reunited(self, interface: int, now: float) -> None:
+    def handle_reunion(self, interface: int, now: float) -> None:
         """Broadcast this node's MAC after a member declared dead has replied.
 
         Other members thus notice that the partition has healed.
@@ -214,9 +214,10 @@ class Hellos:
         if recorded is None:
             return False
         if signs:
-            self._witnesses.heard_hello(interface, now)
+            self._witnesses.record_hello(interface, now)
         # Reply to a member that has rejoined or was long silent: it may have restarted, and lost this node's MAC.
-        away = self._ring.take_rejoined(name) or recorded.silence_s > YOUNG_S
+        rejoined = self._ring.take_rejoined(name)
+        away = rejoined or recorded.silence_s > YOUNG_S
         # A member sends this frame once for each signing key. If it requests a reply (`welcome`), ignore the copies
         # that follow within ONE_HELLO_S.
         if (welcome and recorded.silence_s > ONE_HELLO_S) or recorded.first or away:

@@ -188,10 +188,11 @@ class LinkTable:
         if not addresses:
             self._addresses.pop(index, None)
 
-    def successors(self) -> dict[str, str]:
+    def update_successors(self) -> dict[str, str]:
         """Map each name under which an interface may be remembered to the name of its replacement.
 
-        The replacement is the renamed interface, or the bridge, bond or VRF that it belongs to.
+        The replacement is the renamed interface, or the bridge, bond or VRF that it belongs to. The former names of
+        deleted interfaces are forgotten.
         """
         self._former = {name: index for name, index in self._former.items() if index in self._links}
         renamed = {name: self._links[index].name for name, index in self._former.items()}

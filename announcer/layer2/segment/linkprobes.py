@@ -114,12 +114,12 @@ class LinkProbes:
         if gateway is not None and gateway.address == frame.sender_ip:
             if frame.sender_mac == gateway.mac or frame.sender_mac in gateway.probed:
                 # Also count replies to broadcast probes. Under heavy loss, few of the probes are sent by unicast.
-                gateway.loss.answered(now)
+                gateway.loss.record_answer(now)
             silent = gateway.is_silent(now)
-            if gateway.answered(frame.sender_mac):
+            if gateway.accept_reply(frame.sender_mac):
                 self.prove(interface, frame, now)
                 return silent
-            if gateway.answered_broadcast(frame.sender_mac):
+            if gateway.handle_broadcast_reply(frame.sender_mac):
                 self._sender.probe_host(interface, gateway.address, frame.sender_mac)
         elif (frame.sender_mac, frame.sender_ip) in self._probed.get(interface, ()):
             self.prove(interface, frame, now)
@@ -136,11 +136,11 @@ class LinkProbes:
             if frame.destination == view.mac:
                 self._answered[interface] = now
 
-    def heard_hello(self, interface: int, now: float) -> None:
+    def record_hello(self, interface: int, now: float) -> None:
         """Record that a member's signed announcement of its MAC arrived. That proves receiving, but not sending."""
         self._proved[interface] = now
 
-    def heard_repeated_hello(self, interface: int, now: float) -> None:
+    def record_repeated_hello(self, interface: int, now: float) -> None:
         """Record that the interface can receive: a copy of a member's already verified periodic broadcast arrived."""
         self._noticed[interface] = now
         self._proved[interface] = now

@@ -52,4 +52,5 @@ class Neighbours:
     def replace(self, successors: Mapping[str, str]) -> bool:
         """Move the neighbours and prefixes of replaced interfaces to their `successors`. True if there were any."""
         had_members = self.members.succeed(successors)
-        return self.selection.succeed(successors) or had_members
+        had_prefixes = self.selection.succeed(successors)
+        return had_prefixes or had_members

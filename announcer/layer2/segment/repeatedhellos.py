@@ -48,15 +48,17 @@ class RepeatedHellos:
         name, member = sender
         if now - member.heard > YOUNG_S or self._members.on(interface).get(name) is not member:
             return False
-        self._senders[interface, frame] = name, self._members.refresh(interface, name, now)
-        self._witnesses.heard_repeated_hello(interface, now)
+        refreshed = self._members.refresh(interface, name, now)
+        self._senders[interface, frame] = name, refreshed
+        self._witnesses.record_repeated_hello(interface, now)
         return True
 
     def forget(self, *names: bytes) -> None:
         """Drop the cached frames of these members, so that their next frames are verified again."""
         for interface, frames in self._frames.items():
             for name in names:
-                self._senders.pop((interface, frames.pop(name, b"")), None)
+                frame = frames.pop(name, b"")
+                self._senders.pop((interface, frame), None)
 
     def clear(self) -> None:
         """Drop all cached frames. Call it when the signing keys or the interfaces change."""

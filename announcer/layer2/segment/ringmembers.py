@@ -83,7 +83,7 @@ class RingMembers:
         return name in self._alive
 
     def ineligible_at(self, interface: int) -> AbstractSet[bytes]:
-        """The members that are ineligible for the addresses of the interface's segment."""
+        """The members that are ineligible for the addresses of the interface's segment. The result is cached."""
         found = self._ineligible_on.get(interface)
         if found is None:
             # For each distinct tuple of lost prefixes, note whether it affects this interface. Most ineligible members

@@ -85,7 +85,7 @@ class InterfaceSelection:
         """The interfaces in use on the address's segment. Empty if that segment is down on this node.
 
         These are the interfaces with a prefix that contains the address. If no interface, up or down, has such
-        a prefix, all are used. For a restricted address, only its allowed interfaces count.
+        a prefix, all are used. For a restricted address, only its allowed interfaces count. The result is cached.
         """
         home = self._homes.get(address)
         if home is None:

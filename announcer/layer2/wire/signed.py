@@ -13,7 +13,7 @@ section 9). docs/internals/claims-wire.md shows both byte by byte.
 
 import hmac
 import struct
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from collections.abc import Set as AbstractSet
 from enum import IntEnum
 from hashlib import sha256
@@ -196,8 +196,8 @@ class Signer:
         # Avoid `_replace`: thousands of calls leave memory in the interpreter that is never released.
         return self._with_trailer(frame, Trailer(kind, flags, self.hash, place, proof))
 
-    def verify(self, frame: Said, trailer: Trailer, nonce: bytes = NO_NONCE) -> bool:
-        """Return whether another member signed the frame with this nonce, and if so, remember which key it used.
+    def try_accept(self, frame: Said, trailer: Trailer, nonce: bytes = NO_NONCE) -> bool:
+        """Verify that another member signed the frame with this nonce. If so, remember its key and return True.
 
         This node's own reflected frames do not count.
         """
@@ -212,6 +212,14 @@ class Signer:
     def _with_trailer(self, frame: Said, trailer: Trailer) -> bytes:
         kind, flags, *rest = trailer
         return self._wire.encode(frame, _TRAILER.pack(MAGIC, kind | flags << 4, *rest))
+
+    def try_accept_any(self, frame: Said, trailer: Trailer, nonces: Iterable[bytes]) -> bool:
+        """Call `try_accept` with each nonce until one matches. Return whether one did."""
+        for nonce in nonces:
+            accepted = self.try_accept(frame, trailer, nonce)
+            if accepted:
+                return True
+        return False
 
     def _remember(self, frame: Said, name: bytes, key: bytes) -> None:
         """Update which key signs frames for the member `name`, after `key` has verified a frame from that member.

@@ -31,4 +31,5 @@ class HostChanges:
             self._rules = transactions, *map(kubeproxy.legacy_sizes, FAMILY)
         except OSError:
             return True
-        return self._links.take() or self._rules != before
+        links_changed = self._links.take()
+        return links_changed or self._rules != before

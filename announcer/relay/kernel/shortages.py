@@ -53,7 +53,7 @@ class Shortage:
         self.since = math.inf
         self.retry_at = -math.inf
 
-    def failed(self, cause: str, now: float) -> None:
+    def record_failure(self, cause: str, now: float) -> None:
         """Record a failed attempt. The next is due after as long as the shortage has lasted."""
         self.cause = cause
         self.since = min(self.since, now)

@@ -62,8 +62,11 @@ class Tee:
         }
         """The names of the per-gateway TEE chains that exist in the kernel."""
 
-    def script(self, text: str) -> str:
-        """Rewrite an nft script of announcer/relay/ruleset/rules.py so that it uses TEE chains instead of `dup`."""
+    def rewrite_script(self, text: str) -> str:
+        """Rewrite an nft script of announcer/relay/ruleset/rules.py so that it uses TEE chains instead of `dup`.
+
+        If the script deletes the table, forget which TEE chains were written.
+        """
         words = WORDS[self._version]
         ip = words.ip
         table = f"{words.ip} {TABLE}"
@@ -91,13 +94,13 @@ class Tee:
         before, start, rest = text.rpartition(f"table {table} {{")
         return before + start + _declarations(self._version) + rest
 
-    def applied(
+    def apply(
         self, changes: Iterable[Change], gateways: Collection[bytes], *, whole: bool
     ) -> Iterator[Change | Request]:
         """Yield `changes`, together with the updates that TEE needs in the same transaction.
 
         Each of `gateways` gets its TEE chains, and changes of gateway maps are repeated in the verdict maps that jump
-        to those chains. With `whole`, existing chains are rewritten too.
+        to those chains. With `whole`, existing chains are rewritten too. The chains are recorded as written.
         """
         version = self._version
         wanted = {_chain(gateway): _tee(gateway) + _DROP for gateway in (*gateways, _LOOPBACK[version])}

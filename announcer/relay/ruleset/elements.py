@@ -115,7 +115,7 @@ class Entries:
 
     @property
     def client_lists(self) -> frozenset[int]:
-        """The numbers of the client lists that any address uses."""
+        """The numbers of the client lists that any address uses. The result is cached."""
         if self._client_lists is None:
             self._client_lists = clientrules.numbers(self._committed[clientrules.MAP].values())
         return self._client_lists

@@ -34,14 +34,22 @@ class Names:
         """Whether an interface was renamed or deleted since its lookup. Then rewrite all elements with new `Names`."""
         return any(self._look_up(index) != name for index, name in self._known.items())
 
-    def applied(self, changes: Iterable[Change]) -> Iterator[Change]:
+    def translate(self, changes: Iterable[Change]) -> Iterator[Change]:
         """Yield the changes with interface names in place of indexes. Elements of a deleted interface are left out."""
         for change in changes:
             if change.name not in BY_INTERFACE:
                 yield change
                 continue
-            delete = [named for key in change.delete if (named := self._key(key))]
-            add = [(named, value) for key, value in change.add if (named := self._key(key))]
+            delete = []
+            for key in change.delete:
+                named = self._translate_key(key)
+                if named:
+                    delete.append(named)
+            add = []
+            for key, value in change.add:
+                named = self._translate_key(key)
+                if named:
+                    add.append((named, value))
             yield Change(NAMED + change.name, change.flush, delete, add)
             if change.name in _KEY_SETS:
                 # A key that is both deleted and added only changes its value in the map, so it stays in the set that
@@ -51,7 +59,8 @@ class Names:
                 new = [(key, b"") for key, _ in add if key not in stay]
                 yield Change(_KEY_SETS[change.name], change.flush, gone, new)
 
-    def _key(self, key: bytes) -> bytes | None:
+    def _translate_key(self, key: bytes) -> bytes | None:
+        """Replace the index in a key with the interface's name, and remember that name for `outdated`."""
         index = key[:4]
         if index not in self._known:
             self._known[index] = self._look_up(index)

@@ -52,8 +52,8 @@ class Lifecycle:
         """
         self._seen = {node: (renew_time, now) for node, (renew_time, _) in self._seen.items()}
 
-    def look(self, nodes: Iterable[Node], pods: Sequence[Pod], now: float, wall: str) -> list[NodeChange]:
-        """What to do now."""
+    def advance(self, nodes: Iterable[Node], pods: Sequence[Pod], now: float, wall: str) -> list[NodeChange]:
+        """Record which nodes are silent and since when, and return what to do now."""
         changes = []
         for node in nodes:
             name = node.metadata.name

@@ -163,25 +163,30 @@ class Controllers:
         await self._schedule(nodes)
         await self._collect(nodes)
 
-    def _owned(self, meta: ObjectMeta) -> list[Pod]:
-        return [p for p in self._view.all(time.monotonic()) if scheduling.owner_uid(p) == meta.uid]
+    def _refresh_owned(self, meta: ObjectMeta) -> list[Pod]:
+        pods = self._view.refresh(time.monotonic())
+        return [pod for pod in pods if scheduling.owner_uid(pod) == meta.uid]
 
     async def _daemon_set(self, daemons: DaemonSet, nodes: Sequence[Node]) -> None:
         meta = daemons.metadata
         if meta.deletion_timestamp is None:
-            work = workloads.daemon_work(daemons, nodes, self._owned(meta))
+            owned = self._refresh_owned(meta)
+            work = workloads.daemon_work(daemons, nodes, owned)
             labels = {workloads.REVISION_LABEL: workloads.template_hash(daemons.spec.template)}
             await self._do(work, "DaemonSet", meta, daemons.spec.template, labels)
-        status = workloads.daemon_status(daemons, nodes, self._owned(meta))
+        owned = self._refresh_owned(meta)
+        status = workloads.daemon_status(daemons, nodes, owned)
         await self._status(f"/apis/apps/v1/namespaces/{meta.namespace}/daemonsets/{meta.name}", meta, status)
 
     async def _deployment(self, deployment: Deployment) -> None:
         meta = deployment.metadata
         if meta.deletion_timestamp is None:
-            work = workloads.deployment_work(deployment, self._owned(meta))
+            owned = self._refresh_owned(meta)
+            work = workloads.deployment_work(deployment, owned)
             labels = {workloads.HASH_LABEL: workloads.template_hash(deployment.spec.template)}
             await self._do(work, "Deployment", meta, deployment.spec.template, labels)
-        status = workloads.deployment_status(deployment, self._owned(meta))
+        owned = self._refresh_owned(meta)
+        status = workloads.deployment_status(deployment, owned)
         enough = status["readyReplicas"] >= deployment.spec.replicas
         condition = {"type": "Available", "status": "True" if enough else "False"}
         condition["reason"] = "MinimumReplicasAvailable" if enough else "MinimumReplicasUnavailable"
@@ -258,11 +263,12 @@ class Controllers:
     # -- scheduler ----------------------------------------------------------------------------------------
 
     async def _schedule(self, nodes: Sequence[Node]) -> None:
-        pods = self._view.all(time.monotonic())
+        pods = self._view.refresh(time.monotonic())
         for pod in pods:
             if pod.spec.node_name or pod.finished or pod.metadata.deletion_timestamp is not None:
                 continue
-            node, reasons = scheduling.choose(pod, nodes, self._view.all(time.monotonic()))
+            current = self._view.refresh(time.monotonic())
+            node, reasons = scheduling.choose(pod, nodes, current)
             path = f"/api/v1/namespaces/{pod.metadata.namespace}/pods/{pod.metadata.name}"
             who = reference("Pod", pod.metadata)
             if node is None:
@@ -306,7 +312,7 @@ class Controllers:
     # -- endpoints ----------------------------------------------------------------------------------------
 
     async def _endpoints(self) -> None:
-        pods = self._view.all(time.monotonic())
+        pods = self._view.refresh(time.monotonic())
         by_namespace: dict[str, list[Pod]] = {}
         for pod in pods:
             by_namespace.setdefault(pod.metadata.namespace, []).append(pod)
@@ -359,7 +365,7 @@ class Controllers:
             await self._remove(f"/api/v1/namespaces/{namespace}/endpoints/{name}")
             self._written.pop(self._with_endpoints.pop(service_key), None)
         wanted: set[str] = set()
-        pods = self._view.all(time.monotonic())
+        pods = self._view.refresh(time.monotonic())
         for service in self._services.store.values():
             if service.spec.selector:
                 wanted |= {f"{service.metadata.namespace}/{name}" for name in endpoints.slices(service, pods)}
@@ -381,7 +387,7 @@ class Controllers:
     async def _collect(self, nodes: Sequence[Node]) -> None:
         """Pods of Nodes that do not exist go at once (podgc)."""
         names = {node.metadata.name for node in nodes}
-        for pod in self._view.all(time.monotonic()):
+        for pod in self._view.refresh(time.monotonic()):
             if pod.spec.node_name and pod.spec.node_name not in names:
                 await self._delete(pod, gracePeriodSeconds="0")
 
@@ -391,8 +397,10 @@ class Controllers:
             if self._leases.last_error is not None:
                 self._lifecycle.begin_anew(time.monotonic())
             elif self._nodes.synced and self._pods.synced and self._leases.synced:
-                pods = self._view.all(time.monotonic())
-                changes = self._lifecycle.look(self._nodes.store.values(), pods, time.monotonic(), now_text())
+                pods = self._view.refresh(time.monotonic())
+                changes = self._lifecycle.advance(
+                    self._nodes.store.values(), pods, time.monotonic(), now_text()
+                )
                 for change in changes:
                     await self._guarded("node lifecycle", partial(self._carry_out, change))
 

@@ -51,8 +51,8 @@ class PodView:
         """How long to wait for the watch before looking again; without end when nothing is owed."""
         return _FORGET_S if self._own else math.inf
 
-    def all(self, now: float) -> list[Pod]:
-        """Every Pod, ordered by name."""
+    def refresh(self, now: float) -> list[Pod]:
+        """Forget our own changes that the watch has not confirmed in time, and return every Pod, ordered by name."""
         self._own = {key: (pod, at) for key, (pod, at) in self._own.items() if now - at < _FORGET_S}
         merged = {**self._store, **{key: pod for key, (pod, _) in self._own.items()}}
         return [merged[key] for key in sorted(merged)]

@@ -14,8 +14,8 @@ class RestartBackoff:
         self._longest_s = longest_s
         self._pause_s = 0.0
 
-    def next_pause(self, ran_for_s: float) -> float:
-        """How long to wait before the restart that follows a run of this length."""
+    def take_pause(self, ran_for_s: float) -> float:
+        """Return how long to wait before the restart that follows a run of this length, and lengthen the next pause."""
         if ran_for_s > 2 * self._longest_s:
             self._pause_s = 0.0
         pause = self._pause_s

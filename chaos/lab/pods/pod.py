@@ -247,7 +247,7 @@ class PodWorker:
                 code = await self._attend(container, record, run)
                 if not _again(self.pod.spec.restart_policy, code):
                     return
-                wait_s = backoff.next_pause(time.monotonic() - begun)
+                wait_s = backoff.take_pause(time.monotonic() - begun)
                 record.last_state = record.state
                 if wait_s > 0 and not self._stop.is_set():
                     text = f"back-off {wait_s:g}s restarting failed container={container.name}"

@@ -43,7 +43,7 @@ def test_a_declaration_goes_to_all_members_only_if_too_few_partners_forward_it(
     monkeypatch.setattr(flooding, "_NEAR", 2 * PARTNERS)
     simulation, names = ring(48, 1, loss=0)
     for name in names[:older]:
-        monkeypatch.setattr(simulation.node(name)._lane.flooding, "received", lambda *_, **__: None)
+        monkeypatch.setattr(simulation.node(name)._lane.flooding, "handle_declaration", lambda *_, **__: None)
     sizes = []
     send = Direct.send
 
@@ -66,7 +66,7 @@ def test_a_reply_to_an_accusation_is_not_forwarded(monkeypatch):
     monkeypatch.setattr(Direct, "forward", lambda *arguments: forwarded.append(arguments))
     message = Dead(node.members()[target].incarnation, target, replier, fast=True)
     for accused in (True, False):
-        node._lane.flooding.received(
+        node._lane.flooding.handle_declaration(
             message, simulation.host(replier).endpoint, simulation.now, accused=accused
         )
         assert bool(forwarded) is not accused

@@ -19,8 +19,8 @@ from gossip.timers import TimerKey, TimerKind, Timers
 def keep(monkeypatch: pytest.MonkeyPatch, leak: str) -> None:
     """Break one of the ways by which nodes let go of what is over."""
     if leak == "relayed pings":
-        monkeypatch.setattr(Relay, "expired", lambda relay, sequence: None)
-        monkeypatch.setattr(Relay, "acked", lambda relay, sequence: False)
+        monkeypatch.setattr(Relay, "handle_timeout", lambda relay, sequence: None)
+        monkeypatch.setattr(Relay, "handle_ack", lambda relay, sequence: False)
     elif leak == "open questions":
         monkeypatch.setattr("gossip.fastlane.probes.LIFETIME_S", 1e9)
     elif leak == "deadlines":
@@ -33,7 +33,7 @@ def keep(monkeypatch: pytest.MonkeyPatch, leak: str) -> None:
 
         monkeypatch.setattr(Timers, "set", also)
     elif leak == "direct messages":
-        monkeypatch.setattr(Direct, "due", lambda direct, now: None)
+        monkeypatch.setattr(Direct, "send_due", lambda direct, now: None)
     else:
         monkeypatch.setattr(Exchanges, "_forget", lambda exchanges, number: exchanges._streams.get(number))
 

@@ -50,9 +50,9 @@ class Cluster:
         probes = self.probes[name]
         link = self.simulation.host(name).link
         if simulation.node(name).doubts():
-            probes.sent()
-            if not simulation.loses(link, self.gateway) and not simulation.loses(self.gateway, link):
-                probes.answered(simulation.now)
+            probes.record_sent()
+            if not simulation.draw_loss(link, self.gateway) and not simulation.draw_loss(self.gateway, link):
+                probes.record_answer(simulation.now)
         return probes.path(simulation.now)
 
     def decide(self, name):
@@ -127,7 +127,9 @@ def shared_uplink(cluster):
     rng = random.Random(cluster.simulation.now)
     behind = {id(simulation.host(name).link) for name in cluster.names[1:]}
     simulation._calm = False
-    simulation.loses = lambda near, far: (id(near) in behind) != (id(far) in behind) and rng.random() < 0.3
+    simulation.draw_loss = lambda near, far: (
+        (id(near) in behind) != (id(far) in behind) and rng.random() < 0.3
+    )
     cluster.run(20)
 
 

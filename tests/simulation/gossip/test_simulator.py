@@ -280,7 +280,7 @@ def test_a_fall_of_an_incarnation_is_noticed_and_shortened(
     """A node that takes any alive for news breaks a rule as soon as a member restarts; nothing else is to blame."""
     from gossip.state import Membership
 
-    true_alive = Membership.alive
+    true_alive = Membership.apply_alive
 
     def gullible(self: Membership, message: Alive, source: Endpoint, now: float, **more: Any) -> None:
         member = self.members.get(message.node)
@@ -288,7 +288,7 @@ def test_a_fall_of_an_incarnation_is_noticed_and_shortened(
             member.incarnation = 0
         true_alive(self, message, source, now, **more)
 
-    monkeypatch.setattr(Membership, "alive", gullible)
+    monkeypatch.setattr(Membership, "apply_alive", gullible)
     plan = Plan(
         faults=(
             Stall(at_s=0.5, members="50%"),

@@ -160,7 +160,7 @@ class TwoLinks(Bench):
             if signature.kind is Kind.QUESTION and index in self.working:
                 self.neighbours.link_probes.hear(index, self.reply(OTHER_MAC, frame.target_ip), self.now)
                 if frame.target_ip in self.held and any(self.book.nonces(frame.target_ip, OTHER)):
-                    self.book.answered(frame.target_ip, OTHER, self.now, go=False)
+                    self.book.handle_answer(frame.target_ip, OTHER, self.now, go=False)
         self.outputs += self.book.take_outputs()
 
     def watch(self, seconds: float = 0.0) -> list[type]:
@@ -181,7 +181,7 @@ class TwoLinks(Bench):
         for address in addresses if state is not State.IDLE else ():
             self.book.want(address, self.now, known=False)
             if state is State.CONFLICTED:
-                self.book.answered_unsigned(self.reply(STRANGER_MAC, address), self.now)
+                self.book.handle_unsigned_answer(self.reply(STRANGER_MAC, address), self.now)
             elif state is State.HELD:
                 self.held.add(address)
         self.run(0.1 if state in ANSWERING else 0.0)

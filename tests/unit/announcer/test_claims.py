@@ -110,15 +110,15 @@ def test_a_holder_is_polled_until_it_lets_go() -> None:
     bench = Bench()
     bench.meet()
     bench.want()
-    bench.book.answered(VIP, OTHER, bench.now, go=False)
+    bench.book.handle_answer(VIP, OTHER, bench.now, go=False)
     bench.take()
     assert bench.last() == Changed(VIP, State.HELD, Reason.HOLDER_ANSWERS, OTHER)
     for _ in range(20):
         bench.run(0.05)
-        bench.book.answered(VIP, OTHER, bench.now, go=False)
+        bench.book.handle_answer(VIP, OTHER, bench.now, go=False)
     assert not bench.answering()
     assert bench.asked[-1][1] == OTHER_MAC, "the holder is asked by itself"
-    bench.book.answered(VIP, OTHER, bench.now, go=True)
+    bench.book.handle_answer(VIP, OTHER, bench.now, go=True)
     bench.take()
     assert (bench.answering(), bench.last()) == (True, Changed(VIP, State.ANNOUNCING, Reason.TOLD_TO, OTHER))
 
@@ -127,7 +127,7 @@ def test_a_holder_that_falls_silent_loses_everything_it_held() -> None:
     bench = Bench()
     bench.meet()
     bench.want()
-    bench.book.answered(VIP, OTHER, bench.now, go=False)
+    bench.book.handle_answer(VIP, OTHER, bench.now, go=False)
     bench.run(0.55)
     assert not bench.answering()
     bench.run(0.5)
@@ -139,10 +139,10 @@ def test_of_two_askers_the_one_that_ranks_first_goes_on() -> None:
     bench = Bench()
     bench.meet()
     bench.want()
-    bench.book.asked(VIP, trailer(Kind.QUESTION), bench.now)
+    bench.book.handle_probe(VIP, trailer(Kind.QUESTION), bench.now)
     bench.take()
     assert bench.states()[-1] is State.ASKING
-    bench.book.asked(VIP, trailer(Kind.QUESTION, first=True), bench.now)
+    bench.book.handle_probe(VIP, trailer(Kind.QUESTION, first=True), bench.now)
     bench.take()
     assert bench.last() == Changed(VIP, State.HELD, Reason.OTHER_ASKS, OTHER)
     bench.run(0.4)
@@ -157,7 +157,7 @@ def test_hand_over_ends_with_the_announcement_of_the_successor() -> None:
     bench.run(0.7)
     assert bench.answering()
     assert bench.offers == 3, "one at once and one every 0.3 s"
-    bench.book.announced(VIP, trailer(Kind.ANNOUNCEMENT), bench.now)
+    bench.book.handle_announcement(VIP, trailer(Kind.ANNOUNCEMENT), bench.now)
     bench.take()
     assert (bench.answering(), bench.last().reason, len(bench.book)) == (False, Reason.TAKEN_OVER, 0)
 
@@ -168,7 +168,7 @@ def test_of_two_that_hand_over_to_a_third_the_one_that_ranks_first_goes_on(first
     bench.meet()
     bench.own()
     bench.book.hand_over(VIP, name_hash("n3"), bench.now)
-    bench.book.announced(VIP, trailer(Kind.ANNOUNCEMENT, first=first), bench.now)
+    bench.book.handle_announcement(VIP, trailer(Kind.ANNOUNCEMENT, first=first), bench.now)
     bench.take()
     assert bench.answering() is not first
     assert bench.reannounced() == (0 if first else 1)
@@ -179,9 +179,9 @@ def test_only_the_successor_is_told_to_take_over_and_has_a_second_for_it() -> No
     bench.meet()
     bench.own()
     bench.book.hand_over(VIP, name_hash("n3"), bench.now)
-    assert not bench.book.asked(VIP, trailer(Kind.QUESTION), bench.now)
+    assert not bench.book.handle_probe(VIP, trailer(Kind.QUESTION), bench.now)
     bench.book.hand_over(VIP, OTHER, bench.now)
-    assert bench.book.asked(VIP, trailer(Kind.QUESTION), bench.now)
+    assert bench.book.handle_probe(VIP, trailer(Kind.QUESTION), bench.now)
     bench.run(0.9)
     assert bench.answering()
     bench.run(0.2)
@@ -195,11 +195,11 @@ def test_who_leaves_tells_everybody_to_take_over_whose_ring_is_whole() -> None:
     bench.own()
     bench.book.hand_over(VIP, ANYONE, bench.now)
     cut_off = trailer(Kind.QUESTION)._replace(name=name_hash("n9"))
-    assert not bench.book.asked(VIP, cut_off, bench.now)
-    assert bench.book.asked(VIP, trailer(Kind.QUESTION), bench.now)
-    assert bench.book.asked(VIP, cut_off, bench.now + SUCCESSORS_FIRST_S), "nobody else wants it"
+    assert not bench.book.handle_probe(VIP, cut_off, bench.now)
+    assert bench.book.handle_probe(VIP, trailer(Kind.QUESTION), bench.now)
+    assert bench.book.handle_probe(VIP, cut_off, bench.now + SUCCESSORS_FIRST_S), "nobody else wants it"
     bench.neighbours.ring.set_alive([OTHER], alive=False)
-    assert bench.book.asked(VIP, cut_off, bench.now), "it may be our own ring"
+    assert bench.book.handle_probe(VIP, cut_off, bench.now), "it may be our own ring"
 
 
 def test_who_leaves_asks_whether_another_has_the_address_already() -> None:
@@ -210,10 +210,10 @@ def test_who_leaves_asks_whether_another_has_the_address_already() -> None:
     bench.book.hand_over(VIP, ANYONE, bench.now)
     bench.run(0.05)
     assert len(bench.asked) == questions + 1
-    bench.book.answered(VIP, OTHER, bench.now, go=True)
+    bench.book.handle_answer(VIP, OTHER, bench.now, go=True)
     bench.take()
     assert bench.answering(), "that one leaves as well"
-    bench.book.answered(VIP, OTHER, bench.now, go=False)
+    bench.book.handle_answer(VIP, OTHER, bench.now, go=False)
     bench.take()
     assert (bench.answering(), bench.last().reason) == (False, Reason.TAKEN_OVER)
 
@@ -240,7 +240,7 @@ def test_a_successor_that_signs_nothing_ends_a_hand_over_by_its_announcement(
     bench.run(1.5)
     bench.book.hand_over(VIP, successor, bench.now)
     announced = gratuitous(arp.REPLY, mac=mac, address=VIP)
-    bench.book.answered_unsigned(announced._replace(destination=to), bench.now)
+    bench.book.handle_unsigned_answer(announced._replace(destination=to), bench.now)
     bench.take()
     assert bench.answering() is not taken
 
@@ -272,7 +272,7 @@ def test_members_are_not_told_so_of_what_one_of_them_handed_over() -> None:
     bench = Bench()
     bench.meet()
     bench.want()
-    bench.book.offered(VIP, trailer(Kind.OFFER), bench.now)
+    bench.book.handle_offer(VIP, trailer(Kind.OFFER), bench.now)
     bench.take()
     assert bench.answering()
     assert not any(isinstance(output, TellMembers) for output in bench.outputs)
@@ -284,7 +284,7 @@ def test_of_two_that_hand_over_to_each_other_the_one_that_ranks_first_goes_on(fi
     bench.meet()
     bench.own()
     bench.book.hand_over(VIP, OTHER, bench.now)
-    bench.book.offered(VIP, trailer(Kind.OFFER, first=first), bench.now)
+    bench.book.handle_offer(VIP, trailer(Kind.OFFER, first=first), bench.now)
     bench.take()
     assert bench.answering() is not first
     assert any(isinstance(output, Reannounce) for output in bench.outputs) is not first
@@ -295,7 +295,7 @@ def test_an_offer_of_what_is_announced_already_is_answered_by_an_announcement() 
     bench.meet()
     bench.own()
     for _ in range(2):
-        bench.book.offered(VIP, trailer(Kind.OFFER), bench.now)
+        bench.book.handle_offer(VIP, trailer(Kind.OFFER), bench.now)
     bench.take()
     assert bench.reannounced() == 1
     assert bench.answering()
@@ -308,7 +308,7 @@ def test_a_holder_that_the_ring_calls_dead_means_that_a_cut_has_ended(alive: boo
     bench.own()
     bench.neighbours.ring.set_alive([OTHER], alive=alive)
     bench.book.want(SECOND, bench.now, known=True)
-    bench.book.answered(SECOND, OTHER, bench.now, go=False)
+    bench.book.handle_answer(SECOND, OTHER, bench.now, go=False)
     bench.run(STEP_S)
     again = [output.address for output in bench.outputs if isinstance(output, Reannounce)]
     assert again == ([] if alive else [VIP])
@@ -320,7 +320,7 @@ def test_of_two_owners_the_one_that_ranks_first_stays(first: bool) -> None:
     bench.meet()
     bench.own()
     for _ in range(3):
-        bench.book.announced(VIP, trailer(Kind.ANNOUNCEMENT, first=first), bench.now)
+        bench.book.handle_announcement(VIP, trailer(Kind.ANNOUNCEMENT, first=first), bench.now)
     bench.take()
     assert bench.answering() is not first
     again = bench.reannounced()
@@ -333,12 +333,12 @@ def test_what_an_owner_announced_before_it_heard_its_successor_takes_nothing_bac
     bench = Bench()
     bench.meet()
     bench.want()
-    bench.book.offered(VIP, trailer(Kind.OFFER, first=True), bench.now)
-    bench.book.announced(VIP, trailer(Kind.ANNOUNCEMENT, first=True), bench.now)
+    bench.book.handle_offer(VIP, trailer(Kind.OFFER, first=True), bench.now)
+    bench.book.handle_announcement(VIP, trailer(Kind.ANNOUNCEMENT, first=True), bench.now)
     bench.take()
     assert (bench.answering(), bench.reannounced()) == (True, 1), "hosts heard it as well"
     bench.run(book.CROSSING_S)
-    bench.book.announced(VIP, trailer(Kind.ANNOUNCEMENT, first=True), bench.now)
+    bench.book.handle_announcement(VIP, trailer(Kind.ANNOUNCEMENT, first=True), bench.now)
     bench.take()
     assert not bench.answering(), "it wants it after all"
 
@@ -358,7 +358,7 @@ def test_a_stranger_keeps_an_address_that_was_never_ours() -> None:
     bench = Bench()
     bench.meet()
     bench.want(known=False)
-    bench.book.answered_unsigned(bench.reply(STRANGER_MAC), bench.now)
+    bench.book.handle_unsigned_answer(bench.reply(STRANGER_MAC), bench.now)
     bench.take()
     assert Alarm(VIP, STRANGER_MAC) in bench.outputs
     assert bench.last() == Changed(VIP, State.CONFLICTED, Reason.STRANGER_ANSWERS, b"", STRANGER_MAC)
@@ -376,12 +376,12 @@ def test_what_a_member_answered_for_is_no_strangers() -> None:
     bench = Bench()
     bench.meet()
     bench.want(known=False)
-    bench.book.answered(VIP, OTHER, bench.now, go=False)
+    bench.book.handle_answer(VIP, OTHER, bench.now, go=False)
     bench.take()
     while bench.last().state is State.HELD:
         bench.run(STEP_S)
     assert not bench.answering()
-    bench.book.answered_unsigned(bench.reply(STRANGER_MAC), bench.now)
+    bench.book.handle_unsigned_answer(bench.reply(STRANGER_MAC), bench.now)
     bench.run(0.4)
     assert bench.answering()
 
@@ -391,7 +391,7 @@ def test_an_address_that_was_ours_is_announced_whatever_answers_unsigned(mac: by
     bench = Bench()
     bench.meet()
     bench.want()
-    bench.book.answered_unsigned(bench.reply(mac), bench.now)
+    bench.book.handle_unsigned_answer(bench.reply(mac), bench.now)
     bench.run(0.2)
     assert bench.answering()
     alarms = [output for output in bench.outputs if isinstance(output, Alarm)]
@@ -411,9 +411,9 @@ def test_who_says_unsigned_to_have_what_is_announced_here_is_an_alarm_and_at_mos
     bench.outputs.clear()
     bench.asked.clear()
     if answered:
-        bench.book.answered_unsigned(bench.reply(mac), bench.now)
+        bench.book.handle_unsigned_answer(bench.reply(mac), bench.now)
     else:
-        bench.book.announced_unsigned(gratuitous(arp.REQUEST, mac=mac, address=VIP), bench.now)
+        bench.book.handle_unsigned_announcement(gratuitous(arp.REQUEST, mac=mac, address=VIP), bench.now)
     bench.take()
     assert bench.outputs == ([Alarm(VIP, mac)] if mac != ETH0.mac else [])
     bench.run(1.0)
@@ -425,15 +425,15 @@ def test_who_says_unsigned_to_have_what_is_not_announced_here_is_no_alarm() -> N
     bench = Bench()
     bench.meet()
     said = gratuitous(arp.REQUEST, mac=STRANGER_MAC, address=VIP)
-    bench.book.announced_unsigned(said, bench.now)
+    bench.book.handle_unsigned_announcement(said, bench.now)
     bench.want()
-    bench.book.announced_unsigned(said, bench.now)
-    bench.book.answered(VIP, OTHER, bench.now, go=False)
-    bench.book.announced_unsigned(said, bench.now)
-    bench.book.answered_unsigned(bench.reply(STRANGER_MAC), bench.now)
-    bench.book.offered(VIP, trailer(Kind.OFFER), bench.now)
+    bench.book.handle_unsigned_announcement(said, bench.now)
+    bench.book.handle_answer(VIP, OTHER, bench.now, go=False)
+    bench.book.handle_unsigned_announcement(said, bench.now)
+    bench.book.handle_unsigned_answer(bench.reply(STRANGER_MAC), bench.now)
+    bench.book.handle_offer(VIP, trailer(Kind.OFFER), bench.now)
     bench.book.hand_over(VIP, ANYONE, bench.now)
-    bench.book.answered_unsigned(bench.reply(STRANGER_MAC), bench.now)
+    bench.book.handle_unsigned_answer(bench.reply(STRANGER_MAC), bench.now)
     bench.take()
     assert bench.states() == [State.ASKING, State.HELD, State.ANNOUNCING, State.HANDING_OVER]
     assert not any(isinstance(output, Alarm) for output in bench.outputs)
@@ -572,10 +572,10 @@ def test_what_a_cache_answers_is_asked_of_the_member_itself_once_a_window() -> N
     bench.meet()
     bench.want()
     bench.run(0.01)
-    bench.book.answered_unsigned(bench.reply(OTHER_MAC), bench.now)
-    bench.book.answered_unsigned(bench.reply(OTHER_MAC), bench.now)
+    bench.book.handle_unsigned_answer(bench.reply(OTHER_MAC), bench.now)
+    bench.book.handle_unsigned_answer(bench.reply(OTHER_MAC), bench.now)
     bench.take()
     assert [destination for _, destination in bench.asked].count(OTHER_MAC) == 1
-    bench.book.answered(VIP, OTHER, bench.now, go=False)
+    bench.book.handle_answer(VIP, OTHER, bench.now, go=False)
     bench.take()
     assert (bench.last().state, bench.last().holder) == (State.HELD, OTHER)

@@ -57,9 +57,9 @@ def test_who_leaves_lets_go_at_once_of_what_may_be_anothers(fault: Callable[[Ben
 @pytest.mark.parametrize(
     ("happens", "state", "holder"),
     [
-        (lambda book, now: book.answered(VIP, OTHER, now, go=False), State.IDLE, b""),
-        (lambda book, now: book.asked(VIP, trailer(Kind.QUESTION), now), State.HANDING_OVER, OTHER),
-        (lambda book, now: book.announced(VIP, trailer(Kind.ANNOUNCEMENT), now), State.IDLE, b""),
+        (lambda book, now: book.handle_answer(VIP, OTHER, now, go=False), State.IDLE, b""),
+        (lambda book, now: book.handle_probe(VIP, trailer(Kind.QUESTION), now), State.HANDING_OVER, OTHER),
+        (lambda book, now: book.handle_announcement(VIP, trailer(Kind.ANNOUNCEMENT), now), State.IDLE, b""),
         (lambda book, now: book.hand_over(VIP, ANYONE, now), State.IDLE, b""),
         (lambda book, now: book.hand_over(VIP, name_hash("n3"), now), State.HANDING_OVER, name_hash("n3")),
         (lambda book, now: book.want(VIP, now, known=True), State.ANNOUNCING, b""),
@@ -89,7 +89,7 @@ def test_a_successor_that_may_have_given_way_is_offered_the_address_first() -> N
     bench.own()
     bench.book.hand_over(VIP, OTHER, bench.now)
     for answering in (True, False):
-        bench.book.announced(VIP, trailer(Kind.ANNOUNCEMENT), bench.now)
+        bench.book.handle_announcement(VIP, trailer(Kind.ANNOUNCEMENT), bench.now)
         bench.run(0.01)
         assert (bench.answering(), bench.offers) == (answering, 1)
 
@@ -98,7 +98,7 @@ def test_an_owner_does_not_give_way_to_a_member_that_has_just_offered_the_addres
     bench = Bench()
     bench.meet()
     bench.own()
-    bench.book.offered(VIP, trailer(Kind.OFFER, first=True), bench.now)
-    bench.book.announced(VIP, trailer(Kind.ANNOUNCEMENT, first=True), bench.now)
+    bench.book.handle_offer(VIP, trailer(Kind.OFFER, first=True), bench.now)
+    bench.book.handle_announcement(VIP, trailer(Kind.ANNOUNCEMENT, first=True), bench.now)
     bench.take()
     assert bench.answering()

@@ -36,12 +36,12 @@ INPUTS = {
         {State.ASKING, State.ANNOUNCING},
     ),
     "n2 replies to an audit": (
-        lambda b: b.book.found(VIP, HIGHER, b.now),
+        lambda b: b.book.handle_second_owner(VIP, HIGHER, b.now),
         CLAIMED - {State.HELD, State.HANDING_OVER},
     ),
-    "n2 announces": (lambda b: b.book.announced(VIP, HIGHER, b.now), CLAIMED - {State.HELD}),
-    "n3 announces": (lambda b: b.book.announced(VIP, HIGHER._replace(name=THIRD), b.now), CLAIMED),
-    "n3 offers on another segment": (lambda b: b.book.offered_elsewhere(4, VIP, THIRD, b.now), set()),
+    "n2 announces": (lambda b: b.book.handle_announcement(VIP, HIGHER, b.now), CLAIMED - {State.HELD}),
+    "n3 announces": (lambda b: b.book.handle_announcement(VIP, HIGHER._replace(name=THIRD), b.now), CLAIMED),
+    "n3 offers on another segment": (lambda b: b.book.handle_offer_elsewhere(4, VIP, THIRD, b.now), set()),
     "a partition heals": (lambda b: b.book.partition_healed(b.now), set(ANSWERING)),
     "a repeat is requested": (lambda b: b.book.repeat([VIP], b.now), {State.ANNOUNCING}),
 }
@@ -139,7 +139,7 @@ def test_an_ended_claim_leaves_no_trace(clear):
         bench.book.interfaces_changed(bench.now)
         assert bench.book.next_deadline() is None
         assert bench.book.recent_nonces(VIP) == []
-        assert not bench.book.asked(VIP, HIGHER, bench.now)
+        assert not bench.book.handle_probe(VIP, HIGHER, bench.now)
 
 
 @pytest.mark.parametrize("end", [lambda book: book.drop(VIP), lambda book: book.clear()])
@@ -154,7 +154,7 @@ def test_the_watched_interfaces_follow_a_claim_that_replaces_another(end):
 def test_a_change_of_links_ends_every_back_off_but_hurries_no_running_probes():
     bench = backing_off()
     for index in (2, 3):
-        bench.neighbours.link_probes.heard_hello(index, bench.now)
+        bench.neighbours.link_probes.record_hello(index, bench.now)
     bench.now += 1e-6
     for probing in (True, False):
         bench.book.interfaces_changed(bench.now)
@@ -170,8 +170,8 @@ def test_a_reply_for_another_address_ends_the_back_off_on_its_interface(go):
     bench.neighbours.selection.confine(another, frozenset(["eth0"]))
     bench.enter(State.ASKING, (another,))
     for index in (2, 3):
-        bench.neighbours.link_probes.heard_hello(index, bench.now)
-    bench.book.answered(another, OTHER, bench.now, go=go)
+        bench.neighbours.link_probes.record_hello(index, bench.now)
+    bench.book.handle_answer(another, OTHER, bench.now, go=go)
     bench.watch()
     assert bench.probes(VIP)
     assert not bench.probes(SECOND)

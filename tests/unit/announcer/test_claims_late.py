@@ -50,12 +50,12 @@ def test_a_frame_between_the_deadline_and_the_timer_causes_one_defence() -> None
     bench.own()
     rival = trailer(Kind.ANNOUNCEMENT)
     start = bench.now + 1
-    bench.book.announced(VIP, rival, start)
-    bench.book.announced(VIP, rival, start + 0.1)
+    bench.book.handle_announcement(VIP, rival, start)
+    bench.book.handle_announcement(VIP, rival, start + 0.1)
     bench.take()
     before = bench.reannounced()
     late = start + REANNOUNCE_S + 0.001
-    bench.book.announced(VIP, rival, late)
+    bench.book.handle_announcement(VIP, rival, late)
     bench.book.handle_timer(late)
     bench.take()
     assert bench.reannounced() - before == 1
@@ -67,7 +67,9 @@ def test_a_defence_during_a_handover_does_not_stop_the_offers() -> None:
     bench.own()
     bench.book.hand_over(VIP, OTHER, bench.now)
     bench.run(0.01)
-    bench.book.announced(VIP, trailer(Kind.ANNOUNCEMENT)._replace(name=signed.name_hash("n3")), bench.now)
+    bench.book.handle_announcement(
+        VIP, trailer(Kind.ANNOUNCEMENT)._replace(name=signed.name_hash("n3")), bench.now
+    )
     bench.run(2 * OFFER_S + 0.05)
     assert (bench.reannounced(), bench.offers) == (1, 3)
 

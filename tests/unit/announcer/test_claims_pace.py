@@ -85,7 +85,7 @@ def test_what_was_told_to_take_over_waits_with_all_others_from_then_on() -> None
     bench.turns.give(few, 1)
     for vip in few:
         bench.book.want(vip, bench.now, known=True)
-        bench.book.offered(vip, trailer(Kind.OFFER), bench.now)
+        bench.book.handle_offer(vip, trailer(Kind.OFFER), bench.now)
         bench.book.hand_over(vip, OTHER, bench.now)
     bench.want()
     bench.run(STEP_S)

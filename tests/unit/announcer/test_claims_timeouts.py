@@ -45,7 +45,7 @@ def test_a_handover_times_out_from_its_first_request(links):
     bench = TwoLinks().enter(State.ANNOUNCING)
     bench.book.hand_over(VIP, THIRD, bench.now, waited_s=HANDOVER_S - 2.0)
     bench.plug(*links)
-    bench.book.heard_unknown_speaker(3, bench.now)
+    bench.book.record_unknown_speaker(3, bench.now)
     bench.run(1.0)
     bench.book.hand_over(VIP, THIRD, bench.now)
     bench.run(1.0 - MARGIN_S)
@@ -77,10 +77,10 @@ def test_a_hello_on_any_interface_of_the_address_postpones_the_timeout():
 def test_the_successor_has_its_time_from_its_first_probe_even_beyond_the_timeout():
     bench = TwoLinks().enter(State.HANDING_OVER)
     bench.now += UNHEARD_S
-    assert bench.book.asked(VIP, PROBE, bench.now)
+    assert bench.book.handle_probe(VIP, PROBE, bench.now)
     bench.watch(LET_GO_S / 2)
     assert {sent.kind for sent in bench.sent} == {Kind.OFFER}
-    assert bench.book.asked(VIP, PROBE, bench.now)
+    assert bench.book.handle_probe(VIP, PROBE, bench.now)
     assert Silence in outputs_after(bench, LET_GO_S / 2)
     assert bench.last().reason is Reason.NOT_TAKEN
     assert bench.sent == []
@@ -89,10 +89,10 @@ def test_the_successor_has_its_time_from_its_first_probe_even_beyond_the_timeout
 @pytest.mark.parametrize(("stall_s", "state"), [(0.0, State.HANDING_OVER), (UNHEARD_S, State.IDLE)])
 def test_a_stall_withdraws_the_permission_to_take_over(stall_s, state):
     bench = TwoLinks().enter(State.HANDING_OVER)
-    assert bench.book.asked(VIP, PROBE, bench.now)
+    assert bench.book.handle_probe(VIP, PROBE, bench.now)
     bench.now += stall_s
     bench.book.fence(bench.now)
-    assert not bench.book.asked(VIP, PROBE, bench.now)
+    assert not bench.book.handle_probe(VIP, PROBE, bench.now)
     bench.watch(2 * LET_GO_S)
     assert bench.states() == [State.ASKING, state]
 
@@ -116,15 +116,18 @@ def test_an_address_that_is_not_answered_for_needs_no_handover(state):
 @pytest.mark.parametrize(
     ("successor", "happen"),
     [
-        (ANYONE, lambda book, now: book.offered(VIP, trailer(Kind.OFFER), now)),
-        (OTHER, lambda book, now: book.announced(VIP, HIGHER, now)),
-        (THIRD, lambda book, now: book.announced(VIP, HIGHER, now)),
-        (OTHER, lambda book, now: (book.asked(VIP, PROBE, now), book.announced(VIP, LOWER, now))),
+        (ANYONE, lambda book, now: book.handle_offer(VIP, trailer(Kind.OFFER), now)),
+        (OTHER, lambda book, now: book.handle_announcement(VIP, HIGHER, now)),
+        (THIRD, lambda book, now: book.handle_announcement(VIP, HIGHER, now)),
+        (
+            OTHER,
+            lambda book, now: (book.handle_probe(VIP, PROBE, now), book.handle_announcement(VIP, LOWER, now)),
+        ),
     ],
 )
 def test_an_address_that_was_just_received_can_be_taken_over_before_the_first_offer(successor, happen):
     bench = TwoLinks().enter(State.ASKING)
-    bench.book.answered(VIP, OTHER, bench.now, go=True)
+    bench.book.handle_answer(VIP, OTHER, bench.now, go=True)
     bench.book.hand_over(VIP, successor, bench.now)
     happen(bench.book, bench.now)
     bench.take()
@@ -134,20 +137,20 @@ def test_an_address_that_was_just_received_can_be_taken_over_before_the_first_of
 def test_an_unsigned_frame_ends_no_handover_while_signatures_arrive_on_one_interface():
     bench = TwoLinks().enter(State.HANDING_OVER)
     bench.plug(ETH0, ETH1._replace(index=4, name="eth2"))
-    bench.book.announced_unsigned(gratuitous(REQUEST, mac=STRANGER_MAC, address=VIP), bench.now)
+    bench.book.handle_unsigned_announcement(gratuitous(REQUEST, mac=STRANGER_MAC, address=VIP), bench.now)
     assert bench.watch() == []
 
 
 def test_each_periodic_offer_of_a_second_owner_is_answered():
     bench = TwoLinks().enter(State.ANNOUNCING)
     for _ in range(2):
-        bench.book.offered(VIP, trailer(Kind.OFFER), bench.now)
+        bench.book.handle_offer(VIP, trailer(Kind.OFFER), bench.now)
         assert bench.watch(OFFER_S) == [Reannounce]
 
 
 def test_a_claim_pauses_for_a_higher_ranked_prober_whatever_other_timers_run():
     bench = TwoLinks().enter(State.HELD, (SECOND,)).enter(State.ASKING)
-    bench.book.asked(VIP, trailer(Kind.QUESTION, first=True), bench.now)
+    bench.book.handle_probe(VIP, trailer(Kind.QUESTION, first=True), bench.now)
     assert outputs_after(bench, CONTEST_S)
     assert bench.probes()
 
@@ -155,7 +158,7 @@ def test_a_claim_pauses_for_a_higher_ranked_prober_whatever_other_timers_run():
 def test_a_rival_that_announces_twice_gets_a_second_defence_after_a_pause():
     bench = TwoLinks().enter(State.ANNOUNCING)
     for _ in range(2):
-        bench.book.announced(VIP, LOWER, bench.now)
+        bench.book.handle_announcement(VIP, LOWER, bench.now)
     assert outputs_after(bench, REANNOUNCE_S) == [Reannounce]
 
 
@@ -163,14 +166,14 @@ def test_a_rival_does_not_delay_an_offer():
     bench = TwoLinks().enter(State.HANDING_OVER)
     bench.run(OFFER_S - MARGIN_S)
     for _ in range(2):
-        bench.book.announced(VIP, LOWER._replace(name=THIRD), bench.now)
+        bench.book.handle_announcement(VIP, LOWER._replace(name=THIRD), bench.now)
     bench.watch(2 * MARGIN_S)
     assert {sent.kind for sent in bench.sent} == {Kind.OFFER}
 
 
 def conflict(bench, *, marked=False):
     """Let a foreign host reply, and run until the next probe. Return the pause."""
-    bench.book.answered_unsigned(bench.reply(STRANGER_MAC), bench.now, marked=marked)
+    bench.book.handle_unsigned_answer(bench.reply(STRANGER_MAC), bench.now, marked=marked)
     pause = bench.book.next_deadline() - bench.now
     bench.watch(pause + MARGIN_S)
     return pause

@@ -58,13 +58,13 @@ def test_a_gateway_that_comes_and_goes_is_followed_some_times_at_once_and_then_o
     bench.meet()
     bench.own()
     for second in range(int(5.5 * GATEWAY_BACK_S)):
-        bench.book.gateway_back(2, bench.now)
+        bench.book.handle_gateway_return(2, bench.now)
         bench.run(STEP_S)
         if second < GATEWAY_BACK_AT_ONCE:
             assert bench.reannounced() == second + 1
         bench.now += 1.0
     assert bench.reannounced() == GATEWAY_BACK_AT_ONCE + 5
-    bench.book.gateway_back(2, bench.now)
+    bench.book.handle_gateway_return(2, bench.now)
     bench.book.partition_healed(bench.now)
     bench.run(STEP_S)
     assert bench.reannounced() == GATEWAY_BACK_AT_ONCE + 6, "what members tell waits for no gateway"
@@ -75,7 +75,7 @@ def test_the_last_return_of_a_gateway_that_came_and_went_is_announced_in_the_end
     bench.meet()
     bench.own()
     for _ in range(GATEWAY_BACK_AT_ONCE + 1):
-        bench.book.gateway_back(2, bench.now)
+        bench.book.handle_gateway_return(2, bench.now)
         bench.run(2 * REANNOUNCE_S)
     assert bench.reannounced() == GATEWAY_BACK_AT_ONCE
     bench.run(GATEWAY_BACK_S)
@@ -88,7 +88,7 @@ def test_where_no_member_lives_the_return_of_a_gateway_waits_for_the_first_of_th
     bench.meet()
     bench.own()
     bench.neighbours.ring.set_alive([OTHER], alive=not alone)
-    bench.book.gateway_back(2, bench.now)
+    bench.book.handle_gateway_return(2, bench.now)
     bench.run(GATEWAY_BACK_ALONE_S / 2)
     assert bench.reannounced() == (not alone)
     bench.run(GATEWAY_BACK_ALONE_S)
@@ -100,7 +100,7 @@ def test_the_first_member_that_answers_is_told_for_a_gateway_too() -> None:
     bench.meet()
     bench.own()
     bench.neighbours.ring.set_alive([OTHER], alive=False)
-    bench.book.gateway_back(2, bench.now)
+    bench.book.handle_gateway_return(2, bench.now)
     bench.run(10 * STEP_S)
     assert bench.reannounced() == 0
     bench.book.partition_healed(bench.now)
@@ -116,12 +116,12 @@ def test_a_gateway_behind_another_interface_and_one_that_finds_nothing_announced
     eth1 = InterfaceView(3, "eth1", bytes.fromhex("020000000003"), (IPv4Interface("198.19.0.11/24"),))
     bench.neighbours.set_interfaces({2: ETH0, 3: eth1}, bench.now)
     bench.want()
-    bench.book.gateway_back(2, bench.now)
+    bench.book.handle_gateway_return(2, bench.now)
     bench.own()
-    bench.book.gateway_back(3, bench.now)
+    bench.book.handle_gateway_return(3, bench.now)
     bench.run(1.0)
     assert bench.reannounced() == 0
-    bench.book.gateway_back(2, bench.now)
+    bench.book.handle_gateway_return(2, bench.now)
     bench.run(1.0)
     assert bench.reannounced() == 1
 
@@ -146,17 +146,17 @@ def test_a_member_heard_for_the_first_time_is_told_if_the_ring_held_it_alive_bef
 
 def test_the_return_of_a_gateway_counts_once_any_address_is_announced() -> None:
     bench = TwoLinks().enter(State.CONFLICTED)
-    bench.book.gateway_back(2, bench.now)
+    bench.book.handle_gateway_return(2, bench.now)
     bench.book.repeat([], bench.now)
     assert bench.book.next_deadline() > bench.now
-    bench.enter(State.ANNOUNCING, (SECOND,)).book.gateway_back(2, bench.now)
+    bench.enter(State.ANNOUNCING, (SECOND,)).book.handle_gateway_return(2, bench.now)
     assert bench.watch() == [Reannounce]
 
 
 def test_a_repeat_does_not_wait_for_the_delay_of_a_gateway() -> None:
     bench = TwoLinks().enter(State.ANNOUNCING, (SECOND,))
     bench.neighbours.ring.set_alive([OTHER], alive=False)
-    bench.book.gateway_back(2, bench.now)
+    bench.book.handle_gateway_return(2, bench.now)
     bench.book.repeat([SECOND], bench.now)
     assert bench.watch() == [Reannounce]
 

@@ -103,7 +103,7 @@ def test_an_answer_ends_the_window_and_an_unknown_member_has_no_wire(known: Neig
     questions = MemberProbes(known.members, known.sender, known.link_probes, random.Random(1).randbytes)
     questions.ask(N2, RING, 101.0)
     assert questions.nonce(N2) is not None
-    questions.answered(N2)
+    questions.record_answer(N2)
     questions.ask(name_hash("n9"), RING, 101.0)
     assert questions.take_results() == [
         Evidence(N2, Answer.ANSWERED, proven=True),

@@ -65,8 +65,10 @@ def test_a_forgotten_member_leaves_no_name_address_or_mac():
 
 def test_old_leaves_do_not_turn_a_restart_into_a_healed_partition():
     bench = healprobes_bench.Bench()
-    bench.reunion.gone([name_hash(f"removed-{number}") for number in range(MAX_LEFT)], bench.now, left=True)
+    bench.reunion.start_probing(
+        [name_hash(f"removed-{number}") for number in range(MAX_LEFT)], bench.now, left=True
+    )
     later = bench.now + REBOOTED_S + 1
-    bench.reunion.gone([N2], later, left=True)
-    bench.reunion.gone([N3], later + 1, left=True)
+    bench.reunion.start_probing([N2], later, left=True)
+    bench.reunion.start_probing([N3], later + 1, left=True)
     assert not bench.reunion.handle_joins([N2, N3], later + 2)

@@ -36,7 +36,7 @@ def test_only_scattered_loss_counts(events, path):
     """Each `?` is a probe, and each `!` a reply."""
     loss = GatewayLoss()
     for event in events:
-        loss.sent() if event == "?" else loss.answered(100.0)
+        loss.record_sent() if event == "?" else loss.record_answer(100.0)
     assert (loss.path(101.0), loss.path(131.0)) == (path, UNKNOWN)
 
 
@@ -62,8 +62,8 @@ def test_the_probes_that_verify_a_reply_to_a_broadcast_count_too():
     for now in (0.0, 1.0):
         targets = [gateway.take_next_target(now + later) for later in (0.0, 0.2, 0.4)]
         assert targets == [GATEWAY_MAC, GATEWAY_MAC, BROADCAST]
-        gateway.loss.answered(now + 0.4)
-        assert gateway.answered_broadcast(GATEWAY_MAC)
-        gateway.loss.answered(now + 0.5)
-        assert gateway.answered(GATEWAY_MAC)
+        gateway.loss.record_answer(now + 0.4)
+        assert gateway.handle_broadcast_reply(GATEWAY_MAC)
+        gateway.loss.record_answer(now + 0.5)
+        assert gateway.accept_reply(GATEWAY_MAC)
     assert gateway.loss.path(2.0) is LOSSY

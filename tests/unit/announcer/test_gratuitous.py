@@ -245,8 +245,8 @@ def test_a_host_that_answered_is_not_told_again() -> None:
     core.start(VIP, 2, now=START, directed=[HOST, other])
     core.start(OTHER, 2, now=START, directed=[HOST])
     core.take(START)
-    core.answered(VIP, 2, HOST.address)
-    core.answered(VIP, 3, other.address)
+    core.record_answer(VIP, 2, HOST.address)
+    core.record_answer(VIP, 3, other.address)
     later = [due for _, batch in play(core, until=START + 60) for due in batch if due.to is not None]
     assert [(due.address, due.to) for due in later] == [(VIP, other), (OTHER, HOST)]
 

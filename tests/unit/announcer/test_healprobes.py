@@ -27,44 +27,44 @@ def bench() -> Bench:
 
 
 def test_the_first_answer_and_the_first_after_a_silence_tell(bench: Bench) -> None:
-    bench.reunion.gone([N2], bench.now)
+    bench.reunion.start_probing([N2], bench.now)
     assert bench.rounds(1) == [mac(2)]
-    assert bench.reunion.answered(N2, bench.now)
+    assert bench.reunion.handle_answer(N2, bench.now)
     bench.rounds(1)
-    assert not bench.reunion.answered(N2, bench.now), "its ring is cut, not its wire"
+    assert not bench.reunion.handle_answer(N2, bench.now), "its ring is cut, not its wire"
     bench.rounds(2)
-    assert not bench.reunion.answered(N2, bench.now), "one frame was lost"
+    assert not bench.reunion.handle_answer(N2, bench.now), "one frame was lost"
     bench.rounds(3)
-    assert bench.reunion.answered(N2, bench.now)
+    assert bench.reunion.handle_answer(N2, bench.now)
 
 
 def test_who_says_goodbye_and_goes_on_answering_was_not_cut_off(bench: Bench) -> None:
-    bench.reunion.gone([N2], bench.now, left=True)
+    bench.reunion.start_probing([N2], bench.now, left=True)
     bench.rounds(1)
-    assert not bench.reunion.answered(N2, bench.now), "it hands over"
+    assert not bench.reunion.handle_answer(N2, bench.now), "it hands over"
     bench.rounds(3)
-    assert not bench.reunion.answered(N2, bench.now), "it was restarted"
+    assert not bench.reunion.handle_answer(N2, bench.now), "it was restarted"
     bench.now += RESTARTED_S
     bench.rounds(1)
-    assert bench.reunion.answered(N2, bench.now), "it started anew behind a cut, perhaps"
+    assert bench.reunion.handle_answer(N2, bench.now), "it started anew behind a cut, perhaps"
 
 
 def test_who_comes_back_after_a_goodbye_was_behind_no_cut(bench: Bench) -> None:
     """Else all would announce everything again for each speaker that is restarted."""
     assert bench.reunion.handle_joins([N2], bench.now), "we may have been cut off from each other"
-    bench.reunion.gone([N2], bench.now, left=True)
+    bench.reunion.start_probing([N2], bench.now, left=True)
     assert not bench.reunion.handle_joins([N2], bench.now)
-    bench.reunion.gone([N2], bench.now)
+    bench.reunion.start_probing([N2], bench.now)
     assert bench.reunion.handle_joins([N2], bench.now)
-    bench.reunion.gone([N2], bench.now, left=True)
+    bench.reunion.start_probing([N2], bench.now, left=True)
     assert bench.reunion.handle_joins([N2], bench.now + REBOOTED_S + 1.0), "who knows what was cut meanwhile"
-    bench.reunion.gone(NAMES[:2], bench.now, left=True)
-    bench.reunion.gone(NAMES[:1], bench.now)
+    bench.reunion.start_probing(NAMES[:2], bench.now, left=True)
+    bench.reunion.start_probing(NAMES[:1], bench.now)
     assert bench.reunion.handle_joins(NAMES[:2], bench.now)
 
 
 def test_only_who_was_asked_has_a_nonce(bench: Bench) -> None:
-    bench.reunion.gone([N2], bench.now)
+    bench.reunion.start_probing([N2], bench.now)
     assert bench.reunion.nonce(N2) is None
     bench.rounds(1)
     first = bench.reunion.nonce(N2)
@@ -72,18 +72,18 @@ def test_only_who_was_asked_has_a_nonce(bench: Bench) -> None:
     assert first is not None
     assert bench.reunion.nonce(N2) not in (None, first)
     assert bench.reunion.nonce(NAMES[1]) is None
-    assert not bench.reunion.answered(NAMES[1], bench.now)
+    assert not bench.reunion.handle_answer(NAMES[1], bench.now)
 
 
 def test_many_are_asked_in_turn(bench: Bench) -> None:
-    bench.reunion.gone(NAMES, bench.now)
+    bench.reunion.start_probing(NAMES, bench.now)
     assert len(bench.rounds(1)) == MEMBERS_PER_ROUND
     asked = Counter(bench.rounds(5 * len(NAMES)))
     assert set(asked.values()) == {5 * MEMBERS_PER_ROUND}
 
 
 def test_who_is_back_and_who_stayed_away_too_long_is_asked_no_more(bench: Bench) -> None:
-    bench.reunion.gone(NAMES[:2], bench.now)
+    bench.reunion.start_probing(NAMES[:2], bench.now)
     bench.reunion.handle_joins([N2], bench.now)
     assert bench.rounds(1) == [mac(3)]
     bench.now += KEPT_S + 1.0
@@ -94,7 +94,7 @@ def test_who_is_back_and_who_stayed_away_too_long_is_asked_no_more(bench: Bench)
 @pytest.mark.parametrize("living", [0, 1, 9])
 def test_all_who_live_ask_together_as_often_as_one_alone(bench: Bench, living: int) -> None:
     bench.neighbours.ring.set_alive(NAMES[1 : 1 + living], alive=True)
-    bench.reunion.gone([N2], bench.now)
+    bench.reunion.start_probing([N2], bench.now)
     bench.rounds(1)
     begun = bench.now
     asked = len(bench.rounds(100))
@@ -102,12 +102,12 @@ def test_all_who_live_ask_together_as_often_as_one_alone(bench: Bench, living: i
 
 
 def test_a_stranger_is_not_asked(bench: Bench) -> None:
-    bench.reunion.gone([name_hash("n99")], bench.now)
+    bench.reunion.start_probing([name_hash("n99")], bench.now)
     assert bench.reunion.next_deadline() is None
 
 
 def test_questions_keep_their_distance(bench: Bench) -> None:
-    bench.reunion.gone([N2], bench.now)
+    bench.reunion.start_probing([N2], bench.now)
     bench.reunion.handle_timer(bench.now)
     bench.reunion.handle_timer(bench.now + PROBE_S / 2)
     assert len(bench.neighbours.sender.frames) == 1
@@ -132,12 +132,12 @@ def test_whether_the_join_of_an_unheard_member_shows_a_healed_partition(
     probes = bench.reunion
     name = name_hash("n99")
     events = {
-        "starts": lambda: probes.started(name, bench.now),
-        "dies": lambda: probes.gone([name], bench.now),
-        "leaves": lambda: probes.gone([name], bench.now, left=True),
+        "starts": lambda: probes.record_start(name, bench.now),
+        "dies": lambda: probes.start_probing([name], bench.now),
+        "leaves": lambda: probes.start_probing([name], bench.now, left=True),
         "joins": lambda: probes.handle_joins([N2, name], bench.now),
-        "another starts": lambda: probes.started(N2, bench.now),
-        "another dies": lambda: probes.gone([N2], bench.now),
+        "another starts": lambda: probes.record_start(N2, bench.now),
+        "another dies": lambda: probes.start_probing([N2], bench.now),
     }
     for event in history:
         if isinstance(event, str):
@@ -148,47 +148,47 @@ def test_whether_the_join_of_an_unheard_member_shows_a_healed_partition(
 
 
 def test_a_member_that_left_long_ago_and_is_still_probed_does_not_count_as_new(bench: Bench) -> None:
-    bench.reunion.gone([N2], bench.now, left=True)
+    bench.reunion.start_probing([N2], bench.now, left=True)
     bench.now += REBOOTED_S + 1
-    bench.reunion.started(N2, bench.now)
+    bench.reunion.record_start(N2, bench.now)
     assert bench.reunion.handle_joins([N2], bench.now)
 
 
 def test_the_records_of_leaves_starts_and_deaths_are_bounded(bench: Bench) -> None:
     probes = bench.reunion
     names = [number.to_bytes(4, "big") for number in range(MAX_LEFT + 1)]
-    probes.gone(names, bench.now, left=True)
+    probes.start_probing(names, bench.now, left=True)
     assert [probes.handle_joins([name], bench.now) for name in names[-2:]] == [False, True]
     for name in names:
-        probes.started(name, bench.now)
+        probes.record_start(name, bench.now)
     assert [probes.handle_joins([name], bench.now) for name in names[-2:]] == [False, True]
-    probes.gone(names, bench.now)
+    probes.start_probing(names, bench.now)
     for name in names[:2]:
-        probes.started(name, bench.now)
+        probes.record_start(name, bench.now)
     assert [probes.handle_joins([name], bench.now) for name in names[:2]] == [False, True]
 
 
 @pytest.mark.parametrize("replies", [0, 2])
 def test_single_lost_probes_after_a_leave_are_no_silence(bench: Bench, replies: int) -> None:
-    bench.reunion.gone([N2], bench.now, left=True)
+    bench.reunion.start_probing([N2], bench.now, left=True)
     for pause in (*[0.0] * replies, RESTARTED_S):
         bench.rounds(SILENT)
-        assert not bench.reunion.answered(N2, bench.now + pause)
+        assert not bench.reunion.handle_answer(N2, bench.now + pause)
 
 
 def test_a_hello_ends_a_silence_again_after_a_real_reply(bench: Bench) -> None:
-    bench.reunion.gone([N2], bench.now)
+    bench.reunion.start_probing([N2], bench.now)
     for _ in range(2):
         bench.rounds(SILENT + 1)
-        assert bench.reunion.greeted(N2, bench.now)
-        bench.reunion.answered(N2, bench.now)
+        assert bench.reunion.handle_hello(N2, bench.now)
+        bench.reunion.handle_answer(N2, bench.now)
 
 
 def test_the_first_probe_has_jitter_and_a_further_death_does_not_postpone_it(bench: Bench) -> None:
-    bench.reunion.gone([N2], bench.now)
+    bench.reunion.start_probing([N2], bench.now)
     due = bench.reunion.next_deadline()
     assert bench.now < due < bench.now + PROBE_S
-    bench.reunion.gone(NAMES, due)
+    bench.reunion.start_probing(NAMES, due)
     assert bench.reunion.next_deadline() == due
 
 
@@ -198,14 +198,14 @@ def test_a_lone_node_probes_each_of_a_few_members_in_every_round_on_every_interf
     members.record(3, N2, members.on(2)[N2]._replace(mac=mac(99)), welcome=False)
     bench.neighbours.sender.frames.clear()
     for _ in range(2):
-        bench.reunion.gone(NAMES[:2], bench.now)
+        bench.reunion.start_probing(NAMES[:2], bench.now)
         assert sorted(bench.rounds(1)) == [mac(2), mac(3), mac(99)]
         assert bench.reunion.next_deadline() == pytest.approx(bench.now + PROBE_S)
 
 
 def test_a_member_that_stayed_away_too_long_is_forgotten_without_delaying_others(bench: Bench) -> None:
-    bench.reunion.gone([N2], bench.now)
+    bench.reunion.start_probing([N2], bench.now)
     bench.now += KEPT_S + 1
-    bench.reunion.gone(NAMES[1:2], bench.now)
+    bench.reunion.start_probing(NAMES[1:2], bench.now)
     assert bench.rounds(1) == [mac(3)]
-    assert not bench.reunion.greeted(N2, bench.now)
+    assert not bench.reunion.handle_hello(N2, bench.now)

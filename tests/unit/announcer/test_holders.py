@@ -43,7 +43,7 @@ def run(holders: Holders, seconds: float, *, silent: bytes = b"", count: int) ->
         for number in range(count):
             name = name_hash(f"n{number + 1}")
             for address in range(50 if name != silent else 0):
-                holders.answered(bytes([198, 18, 1 + number, address]), name)
+                holders.record_answer(bytes([198, 18, 1 + number, address]), name)
     return None
 
 
@@ -87,7 +87,7 @@ def test_a_poll_accepts_replies_for_its_addresses_until_it_ends_and_reports_the_
         answered, released, *missing = batch
         holders.handle_timer(holders.next_deadline())
         assert [address for address in addresses if any(holders.nonces(address, OTHER))] == batch
-        holders.answered(answered, OTHER)
+        holders.record_answer(answered, OTHER)
         holders.release(OTHER, released)
         assert holders.handle_timer(holders.next_deadline()) == missing
         assert not any(holders.nonces(answered, OTHER))

@@ -102,13 +102,13 @@ def test_addresses_of_an_excluded_link_are_not_kept_and_looked_up_when_it_is_ren
 def test_who_has_taken_the_place_of_an_interface() -> None:
     table = LinkTable(None)
     table.set_link(GOOD)
-    assert table.successors() == {}
+    assert table.update_successors() == {}
     table.set_link(GOOD._replace(name="lan0"))
-    assert table.successors() == {"eth0": "lan0"}
+    assert table.update_successors() == {"eth0": "lan0"}
     table.set_link(GOOD._replace(index=3, name="br0"))
     table.set_link(GOOD._replace(name="lan0", enslaved=True, master=3))
-    assert table.successors() == {"eth0": "br0", "lan0": "br0"}
+    assert table.update_successors() == {"eth0": "br0", "lan0": "br0"}
     table.set_link(GOOD._replace(index=4))
-    assert table.successors() == {"lan0": "br0"}, "another has the name now"
+    assert table.update_successors() == {"lan0": "br0"}, "another has the name now"
     table.remove_link(2)
-    assert table.successors() == {}
+    assert table.update_successors() == {}

@@ -116,7 +116,7 @@ def test_each_of_three_keys_is_heard_in_the_rounds_of_one_announcement() -> None
             if trailer is not None and trailer.kind is Kind.ANNOUNCEMENT and isinstance(heard, Said):
                 trailers.append((heard, trailer))
     for key in keys:
-        assert any(Signer("n1", [key]).verify(*said) for said in trailers)
+        assert any(Signer("n1", [key]).try_accept(*said) for said in trailers)
 
 
 def test_who_was_heard_with_the_later_key_is_answered_in_it() -> None:
@@ -128,7 +128,7 @@ def test_who_was_heard_with_the_later_key_is_answered_in_it() -> None:
     def understood(by: Signer, data: bytes) -> bool:
         trailer = signed.read(arp.trailer(data))
         assert trailer is not None
-        return by.verify(frame, trailer)
+        return by.try_accept(frame, trailer)
 
     assert understood(earlier, both.sign(frame, Kind.OFFER, to=later.hash))
     assert understood(both, later.sign(frame, Kind.HELLO, flags=FLAG_GO))
@@ -154,12 +154,12 @@ def test_what_goes_to_everybody_is_signed_once_where_all_were_heard_with_our_fir
         data = peer.sign(frame, Kind.HELLO)
         trailer = signed.read(arp.trailer(data))
         assert trailer is not None
-        assert ours.verify(frame, trailer)
+        assert ours.try_accept(frame, trailer)
 
     def understood(by: Signer, data: bytes) -> bool:
         trailer = signed.read(arp.trailer(data))
         assert trailer is not None
-        return by.verify(frame, trailer)
+        return by.try_accept(frame, trailer)
 
     for peer in peers.values():
         meet(peer)
@@ -217,6 +217,8 @@ def test_members_that_hold_both_keys_end_up_with_the_first_one_and_one_frame() -
     assert len(signs) > 20, "they ask each other where they are"
     first = Signer("n3", keys[:1])
     answers = [
-        frame for _, frame, trailer in signs if trailer.kind is Kind.HELLO and first.verify(frame, trailer)
+        frame
+        for _, frame, trailer in signs
+        if trailer.kind is Kind.HELLO and first.try_accept(frame, trailer)
     ]
     assert len(answers) == len(hellos), "in the first key"

@@ -65,7 +65,7 @@ class Bench:
         self.speaker.setblocking(False)
         self._link.setblocking(False)
         table = SimpleNamespace(
-            views=lambda: [VIEW], names=lambda: {VIEW.name}, down_views=tuple, successors=dict
+            views=lambda: [VIEW], names=lambda: {VIEW.name}, down_views=tuple, update_successors=dict
         )
         nothing = os.eventfd(0)
         routes = SimpleNamespace(

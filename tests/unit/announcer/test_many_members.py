@@ -195,7 +195,7 @@ def test_a_repeated_hello_is_verified_again_only_after_a_change(monkeypatch, cha
     verified = []
     segment.say(hello(0))
     CHANGES[change](segment)
-    monkeypatch.setattr(Signer, "verify", lambda *arguments: verified.append(arguments))
+    monkeypatch.setattr(Signer, "try_accept", lambda *arguments: verified.append(arguments))
     segment.bench.step(0.01)
     segment.say(hello(0))
     assert bool(verified) is segment.core.busy is (change != "nothing")

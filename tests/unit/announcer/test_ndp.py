@@ -121,7 +121,7 @@ def test_what_is_written_is_read(said: Said, signed: bool) -> None:
     trailer = read(ndp.trailer(frame))
     assert (trailer is not None) is signed
     if trailer is not None:
-        assert other.verify(heard, trailer)
+        assert other.try_accept(heard, trailer)
 
 
 def test_a_switch_is_told_of_each_group_once() -> None:

@@ -47,14 +47,14 @@ def test_addresses_of_the_networks_answer_while_they_are_announced():
     bench = Bench(VIP, OTHER, VIP6)
     assert bench.pings.wanted
     assert [bench.ask(address) for address in (VIP, OTHER, VIP6)] == [True, False, True]
-    bench.pings.silenced(VIP, OTHER)
+    bench.pings.stop_answering(VIP, OTHER)
     assert not bench.ask(VIP, number=2)
     assert bench.pings.wanted
-    bench.pings.silenced(VIP6)
+    bench.pings.stop_answering(VIP6)
     assert not bench.pings.wanted
-    bench.pings.announced(OTHER)
+    bench.pings.start_answering(OTHER)
     assert not bench.pings.wanted
-    bench.pings.announced(VIP)
+    bench.pings.start_answering(VIP)
     assert bench.ask(VIP, number=3)
 
 
@@ -91,7 +91,7 @@ def test_a_flood_is_read_at_a_pace():
     read = 0
     for tick in range(2_000):
         now = 100.0 + tick / 1_000
-        while bench.pings.paused_until(now) is None:
+        while bench.pings.refill(now) is None:
             bench.ask(number=read % 65_536)
             read += 1
     assert PINGS_PER_S < read / 2 <= PINGS_PER_S + PINGS_AT_ONCE

@@ -43,13 +43,13 @@ def test_an_answer_verifies_for_its_nonce_sender_and_words_only() -> None:
     trailer = signed.read(arp.trailer(data))
     assert trailer is not None
     assert (trailer.kind, trailer.flags, trailer.name) == (Kind.ANSWER, FLAG_GO, name_hash("n1"))
-    assert receiver.verify(FRAME, trailer, NONCE)
-    assert not receiver.verify(FRAME, trailer, bytes(8)), "a replay answers another question"
-    assert not receiver.verify(FRAME, trailer._replace(flags=0), NONCE)
-    assert not receiver.verify(FRAME._replace(sender_mac=bytes(6)), trailer, NONCE)
-    assert not receiver.verify(FRAME._replace(sender_ip=bytes(4)), trailer, NONCE)
-    assert not Signer("n2", [b"other"]).verify(FRAME, trailer, NONCE)
-    assert not sender.verify(FRAME, trailer, NONCE), "our own frame, reflected"
+    assert receiver.try_accept(FRAME, trailer, NONCE)
+    assert not receiver.try_accept(FRAME, trailer, bytes(8)), "a replay answers another question"
+    assert not receiver.try_accept(FRAME, trailer._replace(flags=0), NONCE)
+    assert not receiver.try_accept(FRAME._replace(sender_mac=bytes(6)), trailer, NONCE)
+    assert not receiver.try_accept(FRAME._replace(sender_ip=bytes(4)), trailer, NONCE)
+    assert not Signer("n2", [b"other"]).try_accept(FRAME, trailer, NONCE)
+    assert not sender.try_accept(FRAME, trailer, NONCE), "our own frame, reflected"
 
 
 @pytest.mark.parametrize("length", [0, 42, 59])
@@ -62,7 +62,7 @@ def test_any_bytes_are_read_or_refused(data: bytes, trailer: bytes) -> None:
     signed.read(arp.trailer(data))
     found = signed.read(b"vr" + trailer[2:])
     if found is not None:
-        assert not Signer("n2", [b"key"]).verify(FRAME, found, NONCE)
+        assert not Signer("n2", [b"key"]).try_accept(FRAME, found, NONCE)
 
 
 def test_ranks_differ_by_address_so_that_owners_spread() -> None:

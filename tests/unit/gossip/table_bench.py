@@ -41,11 +41,11 @@ class Table:
         self.context.outputs.clear()
         match message:
             case Alive():
-                self.ring.alive(message, SOURCE, self.now)
+                self.ring.apply_alive(message, SOURCE, self.now)
             case Suspect():
                 self.ring.suspect(message, self.now)
             case Dead():
-                self.ring.dead(message, self.now)
+                self.ring.apply_dead(message, self.now)
             case "expire":
                 self.now += self.context.config.gossip_to_the_dead_time_s
                 self.ring.forget_dead(self.now)

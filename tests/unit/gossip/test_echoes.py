@@ -7,7 +7,7 @@ from gossip.fastlane.watch import Watch
 
 
 def asked(watch: Watch, nonce: bytes, now: float) -> bool:
-    watch.asked(now, signed=False)
+    watch.record_heartbeat(now, signed=False)
     return watch.echoes.send(nonce, now)
 
 
@@ -16,9 +16,9 @@ def test_only_the_latest_nonce_answers_a_heartbeat():
     asked(watch, b"first", 1.0)
     asked(watch, b"second", 1.1)
     for wrong in (b"first", b"", b"second "):
-        watch.echoed(wrong)
+        watch.record_echo(wrong)
         assert watch.unanswered
-    watch.echoed(b"second")
+    watch.record_echo(b"second")
     assert not watch.unanswered
     assert watch.echoes.reliable
 
@@ -26,9 +26,9 @@ def test_only_the_latest_nonce_answers_a_heartbeat():
 def test_an_echo_ends_no_doubt_and_answers_no_signed_ping():
     watch = Watch("a")
     asked(watch, b"nonce", 1.0)
-    watch.asked(1.0, signed=True)
-    watch.missed(1.1, proven=True)
-    watch.echoed(b"nonce")
+    watch.record_heartbeat(1.0, signed=True)
+    watch.record_miss(1.1, proven=True)
+    watch.record_echo(b"nonce")
     assert (watch.unanswered, watch.silent, watch.misses) == (True, True, 1)
 
 

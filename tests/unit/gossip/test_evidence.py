@@ -15,21 +15,21 @@ from gossip.fastlane.watch import Watch
 from tests.unit.gossip.lane_bench import FAST, PACE_S
 
 STEPS = {
-    "echo": lambda watch, now: (watch.asked(now, signed=False), watch.echoes.send(b"nonce", now)),
-    "ping": lambda watch, now: watch.asked(now, signed=True),
-    "reply": lambda watch, _: watch.echoed(b"nonce"),
-    "ack": Watch.answered,
+    "echo": lambda watch, now: (watch.record_heartbeat(now, signed=False), watch.echoes.send(b"nonce", now)),
+    "ping": lambda watch, now: watch.record_heartbeat(now, signed=True),
+    "reply": lambda watch, _: watch.record_echo(b"nonce"),
+    "ack": Watch.record_answer,
     "end": Watch.interval_ended,
-    "miss": lambda watch, now: watch.missed(now, proven=False),
-    "alert": lambda watch, now: watch.missed(now, proven=True, skipped=True),
-    "skip": lambda watch, _: watch.skipped(2),
-    "elsewhere": Watch.missed_elsewhere,
-    "refused": lambda watch, _: watch.refused(),
-    "reached": lambda watch, _: watch.reached_indirectly(),
+    "miss": lambda watch, now: watch.record_miss(now, proven=False),
+    "alert": lambda watch, now: watch.record_miss(now, proven=True, skipped=True),
+    "skip": lambda watch, _: watch.record_skipped(2),
+    "elsewhere": Watch.record_miss_elsewhere,
+    "refused": lambda watch, _: watch.record_refusal(),
+    "reached": lambda watch, _: watch.record_indirect_reply(),
     "accuse": lambda watch, _: watch.accuse(),
-    "agree": lambda watch, now: watch.accused_by("other", now),
-    "retry": lambda watch, _: watch.retried(punctual=True, proven=True),
-    "unproven": lambda watch, _: watch.retried(punctual=True, proven=False),
+    "agree": lambda watch, now: watch.record_accusation("other", now),
+    "retry": lambda watch, _: watch.record_retry(punctual=True, proven=True),
+    "unproven": lambda watch, _: watch.record_retry(punctual=True, proven=False),
 }
 
 
@@ -77,7 +77,7 @@ def test_quick_retries_count_in_a_row(step, counts):
 
 @pytest.mark.parametrize(("steps", "since"), [("elsewhere elsewhere", 1), ("elsewhere ack", 3)])
 def test_a_silence_begins_with_the_first_heartbeat_that_any_monitor_missed(steps, since):
-    assert after(f"{steps} ping miss ping miss").answered(10) == 10 - since
+    assert after(f"{steps} ping miss ping miss").record_answer(10) == 10 - since
 
 
 def test_an_outage_after_answered_echoes_is_no_filter():
@@ -99,20 +99,20 @@ def test_an_outage_after_answered_echoes_is_no_filter():
 def test_loss_is_reported_for_many_short_gaps_within_the_window(gaps, length, period, percent):
     loss = PacketLoss()
     for sequence in range(gaps * period):
-        loss.sent(sequence, 100)
+        loss.record_sent(sequence, 100)
         if sequence % period >= length:
-            loss.answered(sequence, 100)
+            loss.record_answer(sequence, 100)
     assert [loss.percent(100 + age) for age in (LIFETIME_S / 2, LIFETIME_S, WINDOW_S + 1)] == [0, percent, 0]
-    loss.sent(1000, 100 + WINDOW_S)
+    loss.record_sent(1000, 100 + WINDOW_S)
     assert loss.percent(100 + WINDOW_S) == percent
 
 
 def test_only_another_hosts_answer_proves_the_link():
     link = LinkProof()
-    link.probed(1, proven=False)
+    link.record_probe_result(1, proven=False)
     assert link.latest(but="a") == -math.inf
     for now, name in enumerate("abb", 2):
-        link.answered(name, now)
+        link.record_answer(name, now)
     assert [link.latest(but=name) for name in "abc"] == [4, 2, 4]
 
 
@@ -136,15 +136,15 @@ def test_each_late_heartbeat_takes_a_run_of_punctual_ones_to_forget(skipped):
 @pytest.mark.parametrize(("intervals", "counted"), [(0.2, 1), (2.5, 2), (2.95, 3)])
 def test_stalls_count_in_whole_intervals_and_apart_from_false_deaths(intervals, counted):
     timeouts = Timeouts(FastLaneConfig())
-    timeouts.recovered("a", intervals * PACE_S, 0, stalled=True)
-    timeouts.refuted("a", 0)
+    timeouts.record_recovery("a", intervals * PACE_S, 0, stalled=True)
+    timeouts.record_refutation("a", 0)
     assert [timeouts.longest(name, 1) for name in "ab"] == [(_LONGEST, counted), (0, 0)]
 
 
 def test_a_full_history_drops_only_members_without_a_recent_silence():
     timeouts = Timeouts(FastLaneConfig())
     for number in range(_MEMBERS_MAX - 1):
-        timeouts.refuted(f"n{number}", 0)
-    timeouts.refuted("recent", _MEMORY_S / 2)
-    timeouts.refuted("new", _MEMORY_S + 1)
+        timeouts.record_refutation(f"n{number}", 0)
+    timeouts.record_refutation("recent", _MEMORY_S / 2)
+    timeouts.record_refutation("new", _MEMORY_S + 1)
     assert len(timeouts) == 2

@@ -25,7 +25,7 @@ def ranking(ring):
     for name in ring.numbers.keys() - ring.down:
         member = Member(name, address(0), PORT, ring.config.versions, 0.0)
         member.state = MemberState.ALIVE
-        partners.changed(member)
+        partners.handle_change(member)
     return partners.names(len(ring.numbers))
 
 

@@ -95,40 +95,40 @@ def test_who_is_told_of_in_an_exchange_of_state_is_spoken_to_in_its_key() -> Non
 
 def test_who_falls_silent_may_run_another_program() -> None:
     keys = PeerKeys(BOTH, most=8)
-    keys.heard(OTHER, LONG)
-    assert [keys.to(OTHER, ping=False) for _ in range(9)] == [(LONG,)] * 9
-    assert [keys.to(OTHER, ping=True) for _ in range(5)] == [(LONG,)] * 3 + [(LONG, SHORT)] * 2
-    assert keys.to(OTHER, ping=False) == (LONG, SHORT)
-    keys.heard(OTHER, SHORT)
-    assert keys.to(OTHER, ping=True) == (SHORT,)
-    keys.heard(Endpoint("198.18.0.51", PORT), LONG)
-    keys.met(OTHER, ours=False)
-    assert keys.to(OTHER, ping=True) == (LONG, SHORT)
+    keys.record_key(OTHER, LONG)
+    assert [keys.take_keys_for(OTHER, ping=False) for _ in range(9)] == [(LONG,)] * 9
+    assert [keys.take_keys_for(OTHER, ping=True) for _ in range(5)] == [(LONG,)] * 3 + [(LONG, SHORT)] * 2
+    assert keys.take_keys_for(OTHER, ping=False) == (LONG, SHORT)
+    keys.record_key(OTHER, SHORT)
+    assert keys.take_keys_for(OTHER, ping=True) == (SHORT,)
+    keys.record_key(Endpoint("198.18.0.51", PORT), LONG)
+    keys.guess_key(OTHER, ours=False)
+    assert keys.take_keys_for(OTHER, ping=True) == (LONG, SHORT)
 
 
 def test_after_a_change_of_the_secret_the_size_stays() -> None:
     keys = PeerKeys(BOTH, most=8)
-    keys.heard(OTHER, SHORT)
+    keys.record_key(OTHER, SHORT)
     later = [derive_key(b"later", 32), derive_key(b"later", 16)]
     keys.set_keyring(Keyring([LONG], incoming=[SHORT, *later]))
-    assert keys.to(OTHER, ping=True) == (SHORT,)
-    assert keys.to(Endpoint("198.18.0.51", PORT), ping=True) == (LONG, SHORT)
+    assert keys.take_keys_for(OTHER, ping=True) == (SHORT,)
+    assert keys.take_keys_for(Endpoint("198.18.0.51", PORT), ping=True) == (LONG, SHORT)
     keys.set_keyring(Keyring([later[0], LONG, SHORT], incoming=[later[1]]))
-    assert keys.to(OTHER, ping=True) == (later[1],)
-    keys.heard(OTHER, SHORT)
-    assert keys.to(OTHER, ping=True) == (later[1],)
+    assert keys.take_keys_for(OTHER, ping=True) == (later[1],)
+    keys.record_key(OTHER, SHORT)
+    assert keys.take_keys_for(OTHER, ping=True) == (later[1],)
 
 
 def test_only_a_plain_member_is_sent_the_foreign_key_unasked() -> None:
     keys = PeerKeys(ALL, most=8)
-    assert keys.to(OTHER, ping=True) == (LONG, SHORT)
+    assert keys.take_keys_for(OTHER, ping=True) == (LONG, SHORT)
     assert keys.stream_keys(OTHER) == [LONG, SHORT, HASHED]
-    keys.met(OTHER, ours=False)
-    assert keys.to(OTHER, ping=True) == (HASHED, LONG, SHORT)
-    keys.heard(OTHER, HASHED)
-    assert keys.to(OTHER, ping=True) == (HASHED,)
-    keys.met(OTHER, ours=True)
-    assert [keys.to(OTHER, ping=True) for _ in range(4)] == [(LONG,)] * 3 + [(LONG, SHORT)]
+    keys.guess_key(OTHER, ours=False)
+    assert keys.take_keys_for(OTHER, ping=True) == (HASHED, LONG, SHORT)
+    keys.record_key(OTHER, HASHED)
+    assert keys.take_keys_for(OTHER, ping=True) == (HASHED,)
+    keys.guess_key(OTHER, ours=True)
+    assert [keys.take_keys_for(OTHER, ping=True) for _ in range(4)] == [(LONG,)] * 3 + [(LONG, SHORT)]
 
 
 def test_an_earlier_release_understands_us_although_metallb_told_of_it() -> None:
@@ -142,15 +142,15 @@ def test_an_earlier_release_understands_us_although_metallb_told_of_it() -> None
 def test_peers_are_bounded_and_one_key_needs_no_memory() -> None:
     keys = PeerKeys(BOTH, most=8)
     for number in range(20):
-        keys.heard(Endpoint(f"198.18.1.{number}", PORT), SHORT)
+        keys.record_key(Endpoint(f"198.18.1.{number}", PORT), SHORT)
     assert len(keys) == 8
     for _ in range(5):
-        keys.to(Endpoint("198.18.1.0", PORT), ping=True)
-    keys.heard(OTHER, SHORT)
+        keys.take_keys_for(Endpoint("198.18.1.0", PORT), ping=True)
+    keys.record_key(OTHER, SHORT)
     assert (len(keys), keys.last(OTHER)) == (8, SHORT)
     alone = PeerKeys(Keyring([LONG]), most=8)
-    alone.heard(OTHER, LONG)
-    assert (len(alone), alone.to(OTHER, ping=True)) == (0, (LONG,))
+    alone.record_key(OTHER, LONG)
+    assert (len(alone), alone.take_keys_for(OTHER, ping=True)) == (0, (LONG,))
 
 
 def opened(output: OpenStream, key: bytes) -> bool:

@@ -72,14 +72,14 @@ def test_each_is_watched_by_three_and_watches_three() -> None:
 def test_the_longest_silence_of_ten_minutes_counts() -> None:
     silences = Silences()
     assert silences.longest(0.0) == 0
-    silences.ended(3, 100.0)
-    silences.ended(5, 200.0)
-    silences.ended(2, 300.0)
+    silences.record_silence(3, 100.0)
+    silences.record_silence(5, 200.0)
+    silences.record_silence(2, 300.0)
     assert silences.longest(400.0) == 5
     assert silences.longest(801.0) == 2
-    silences.ended(500, 802.0)
+    silences.record_silence(500, 802.0)
     assert silences.longest(802.0) == 10, "one long stall does not disarm the lane"
-    silences.refuted(900.0)
+    silences.record_refutation(900.0)
     assert silences.longest(1500.0) == 10
     assert silences.longest(1501.0) == 0
 

@@ -99,7 +99,7 @@ def test_all_are_told_directly_and_each_of_them_four_times(members: int) -> None
     direct.send(everyone, b"news", 0.0)
     assert len(sent.to) == 64, "a batch at once"
     while (fired := context.timers.pop(10.0)) is not None:
-        direct.due(fired[1])
+        direct.send_due(fired[1])
     assert Counter(sent.to) == {member.name: 4 for member in everyone}
 
 

@@ -97,7 +97,7 @@ def test_a_member_can_change_its_versions_to_any_range(vsn):
 
 def test_an_ack_does_not_make_an_old_incarnation_new_at_the_same_address():
     table = Table(DIED)
-    table.ring.alive(alive("b", 10), SOURCE, table.now, proven=True)
+    table.ring.apply_alive(alive("b", 10), SOURCE, table.now, proven=True)
     assert table.ring.views()["b"].state is MemberState.DEAD
 
 
@@ -227,7 +227,7 @@ def test_metadata_that_is_advertised_already_costs_no_incarnation_and_no_wait(wi
     if withdrawn:
         table.ring.set_meta(b"other", START)
         table.ring.set_meta(meta, START)
-        table.ring.meta_due(START + 60)
+        table.ring.advertise_pending_meta(START + 60)
     table.ring.leave(START + 60)
     table.ring.come_back(START + 60)
     table.ring.set_meta(b"new", START + 60)

@@ -32,16 +32,16 @@ def member(name: str, state: MemberState = MemberState.ALIVE, meta: bytes = OURS
 def partners_of(own: int, size: int) -> Partners:
     partners = Partners(f"n{own}")
     for number in set(range(size)) - {own}:
-        partners.changed(member(f"n{number}"))
+        partners.handle_change(member(f"n{number}"))
     return partners
 
 
 def test_small_rings_and_rings_with_other_programs_use_no_partners():
     assert not partners_of(0, SMALL_RING).in_use
     partners = partners_of(0, SMALL_RING + 1)
-    partners.changed(member("metallb", meta=b""))
+    partners.handle_change(member("metallb", meta=b""))
     assert not partners.in_use
-    partners.changed(member("metallb", MemberState.LEFT, b""))
+    partners.handle_change(member("metallb", MemberState.LEFT, b""))
     assert partners.in_use
 
 
@@ -54,7 +54,7 @@ def test_every_member_is_the_partner_of_many():
 def test_a_round_visits_each_live_partner_once():
     partners = partners_of(0, 100)
     dead, *rest = partners.names()
-    partners.changed(member(dead, MemberState.DEAD))
+    partners.handle_change(member(dead, MemberState.DEAD))
     assert partners.names()[:-1] == rest
     rounds = PartnerRounds(partners, random.Random(chosen_seed()))
     for _ in range(2):

@@ -447,7 +447,7 @@ def test_a_large_ring_probes_partners_suspects_and_rarely_anybody_else():
     for _ in range(rounds * len(names)):
         prober.tick(table.now, table.now)
         probed.append(prober.target)
-        prober.acked(Ack(table.context.sequence), table.now)
+        prober.handle_ack(Ack(table.context.sequence), table.now)
     assert probed.count(suspect) == rounds
     assert 0 < len(set(probed) - {suspect, *ranked[:PARTNERS]}) <= rounds
 

@@ -26,7 +26,7 @@ def ticks(rhythms: list[Rhythm], starts: list[float], seconds: float, travel_s: 
             now, who = heapq.heappop(pings)
             if rhythms[who].align_with_ping(now) is None:
                 continue
-        dues[who] = rhythms[who].ticked(now)
+        dues[who] = rhythms[who].record_tick(now)
         told[who].append(now)
         for other in range(who + 1, len(rhythms)):
             heapq.heappush(pings, (now + travel_s, other))
@@ -58,7 +58,7 @@ def test_no_ping_makes_a_member_hurry_or_fall_asleep() -> None:
             for _ in range(rng.randrange(20)):
                 early = rhythm.align_with_ping(due - PACE_S * nearest * rng.random())
             now = due if early is None else due - 0.05 * PACE_S
-            after = rhythm.ticked(now)
+            after = rhythm.record_tick(now)
             if last > 0.0:
                 assert 0.849 * PACE_S < now - last < 1.151 * PACE_S, seed
             assert 0.899 * PACE_S < after - due < 1.101 * PACE_S, seed
@@ -68,7 +68,7 @@ def test_no_ping_makes_a_member_hurry_or_fall_asleep() -> None:
 
 def test_a_tick_is_done_early_only_when_it_is_near() -> None:
     rhythm = Rhythm(PACE_S, random.Random(1))
-    due = rhythm.ticked(rhythm.begin(0.0))
+    due = rhythm.record_tick(rhythm.begin(0.0))
     assert rhythm.align_with_ping(due - 0.06 * PACE_S) is None
     assert rhythm.align_with_ping(due - 0.04 * PACE_S) == due
     assert rhythm.align_with_ping(due) is None, "that is for the timer, which sees by how much it is late"
@@ -76,10 +76,10 @@ def test_a_tick_is_done_early_only_when_it_is_near() -> None:
 
 def test_after_a_late_tick_the_next_is_no_later_than_it_would_have_been() -> None:
     rhythm = Rhythm(PACE_S, random.Random(1))
-    due = rhythm.ticked(rhythm.begin(0.0))
-    assert rhythm.ticked(due + 0.3 * PACE_S) <= due + 1.01 * PACE_S
-    due = rhythm.ticked(due + PACE_S)
-    assert rhythm.ticked(due + 5 * PACE_S) == due + 5.5 * PACE_S
+    due = rhythm.record_tick(rhythm.begin(0.0))
+    assert rhythm.record_tick(due + 0.3 * PACE_S) <= due + 1.01 * PACE_S
+    due = rhythm.record_tick(due + PACE_S)
+    assert rhythm.record_tick(due + 5 * PACE_S) == due + 5.5 * PACE_S
 
 
 def test_only_a_tick_that_is_near_enough_is_waited_for() -> None:
@@ -95,16 +95,18 @@ def test_a_postponed_tick_moves_the_following_ones(wait, moved):
     rhythm = Rhythm(PACE_S, random.Random(1))
     due = rhythm.begin(0.0)
     assert rhythm.postpone(due + wait * PACE_S, due) == bool(moved)
-    assert rhythm.ticked(due + moved * PACE_S) == pytest.approx(due + (1 + moved) * PACE_S, abs=PACE_S / 100)
+    assert rhythm.record_tick(due + moved * PACE_S) == pytest.approx(
+        due + (1 + moved) * PACE_S, abs=PACE_S / 100
+    )
 
 
 def test_misses_are_due_a_pace_apart_and_later_delays_do_not_add_up():
     watch = Watch("n1")
     for asked_at, missed_at, due in [(5.04, 5.14, 5.14), (5.14, 5.26, 5.24), (5.26, 5.34, 5.34)]:
-        watch.asked(asked_at, signed=True)
+        watch.record_heartbeat(asked_at, signed=True)
         assert watch.next_miss_at(PACE_S) == pytest.approx(due)
-        watch.missed(missed_at, proven=True)
-    watch.reached_indirectly()
+        watch.record_miss(missed_at, proven=True)
+    watch.record_indirect_reply()
     assert watch.next_miss_at(PACE_S) == math.inf
 
 
@@ -125,10 +127,10 @@ def test_a_rest_ends_at_the_next_heartbeat(woken_at, skipped):
 def test_a_ping_pulls_the_nearest_heartbeat_towards_itself(rest, pinged_at, off):
     rhythm = Rhythm(PACE_S, random.Random(1))
     began = rhythm.begin(5.0)
-    rhythm.ticked(began)
+    rhythm.record_tick(began)
     due = rhythm.rest(rest)
     rhythm.align_with_ping(began + pinged_at * PACE_S)
-    assert (rhythm.ticked(due) - due) / PACE_S == pytest.approx(1 + _PULL * off, abs=2 * _JITTER)
+    assert (rhythm.record_tick(due) - due) / PACE_S == pytest.approx(1 + _PULL * off, abs=2 * _JITTER)
 
 
 def test_jitter_is_small_and_goes_both_ways():

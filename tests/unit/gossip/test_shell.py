@@ -167,7 +167,7 @@ async def test_a_large_table_is_exchanged_whole() -> None:
         vsn = config.versions.encode()
         for number in range(4000):
             addr = bytes((198, 18, number >> 8, number & 255))
-            a._running()._membership.alive(
+            a._running()._membership.apply_alive(
                 Alive(1, f"n{number}", addr, 7946, b"m" * 500, vsn), a.endpoint, now
             )
         assert (await b.join([a.endpoint])).contacted == (a.endpoint,)

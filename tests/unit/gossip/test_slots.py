@@ -21,7 +21,7 @@ def play(slots, pings, *, until=30, follow=True, monitors=2):
     signed = {}
     for at, is_ping in sorted([(at, False) for at in range(1, until + 1)] + [(at, True) for at in pings]):
         if is_ping:
-            slots.pinged(clock(at), follow=follow)
+            slots.record_ping(clock(at), follow=follow)
         elif slots.tick(clock(at), 0, monitors=monitors):
             signed[at] = slots.spare_ticks
         else:
@@ -75,9 +75,9 @@ def test_a_monitor_that_pings_in_every_interval_does_not_move_the_slot():
 def test_the_monitors_ping_counts_for_the_nearest_interval():
     slots = HeartbeatSlots(FastLaneConfig())
     play(slots, [29])
-    slots.pinged(clock(31.4), follow=False)
+    slots.record_ping(clock(31.4), follow=False)
     assert slots.missed_at() - clock(32) == pytest.approx(_MISSED * PACE_S)
-    slots.pinged(clock(31.6), follow=False)
+    slots.record_ping(clock(31.6), follow=False)
     assert slots.missed_at() is None
 
 
@@ -95,4 +95,7 @@ def test_only_a_monitor_that_is_followed_brings_a_heartbeat_forward():
     schedule = Schedule(FastLaneConfig(), context)
     schedule.start(START)
     due = context.timers.next()
-    assert [schedule.pinged(due - 0.001, nearest=False, follow=each) for each in (False, True)] == [None, due]
+    assert [schedule.record_ping(due - 0.001, nearest=False, follow=each) for each in (False, True)] == [
+        None,
+        due,
+    ]

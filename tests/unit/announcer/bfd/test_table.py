@@ -283,7 +283,7 @@ def test_an_error_is_reported_again_only_after_the_session_was_up_or_the_error_h
 
     def fail(*errors, key=NEAR):
         for error in errors:
-            routers.table.failed(key, error)
+            routers.table.report_failure(key, error)
         return problems_of(routers.table.take_outputs())
 
     assert fail("a", key=OTHER) == []

@@ -27,7 +27,7 @@ def begun(routes, **changes):
     outgoing = Outgoing()
     outgoing.want(routes)
     outgoing.begin(terms(**changes))
-    return outgoing, list(outgoing.messages())
+    return outgoing, list(outgoing.take_messages())
 
 
 def counts(messages):
@@ -61,9 +61,9 @@ def test_a_family_that_the_peer_does_not_take_is_not_told():
 def test_only_changes_are_told_and_withdrawals_first():
     other = ip_network("198.18.1.1/32")
     outgoing, _ = begun({V4: Route(), other: Route()})
-    assert not list(outgoing.messages())
+    assert not list(outgoing.take_messages())
     outgoing.want({V4: Route(communities=frozenset({1})), V6: Route()})
-    assert counts(outgoing.messages()) == [(0, 1), (1, 0), (1, 0)]
+    assert counts(outgoing.take_messages()) == [(0, 1), (1, 0), (1, 0)]
 
 
 def test_the_preference_is_for_peers_of_the_same_as():
@@ -92,7 +92,7 @@ def test_a_route_that_goes_while_the_peer_asks_for_all_again_is_withdrawn():
     outgoing, _ = begun({V4: Route(), other: Route()})
     outgoing.again(Family.IPV4)
     outgoing.change({V4: None})
-    assert counts(outgoing.messages()) == [(0, 1), (1, 0), (0, 0)]
+    assert counts(outgoing.take_messages()) == [(0, 1), (1, 0), (0, 0)]
     assert set(outgoing.advertised) == {other}
 
 
@@ -134,7 +134,7 @@ def test_after_any_changes_a_peer_gets_the_difference_to_what_a_new_session_woul
         for prefix, path in after.items():
             if path != before.get(prefix) or family_of(prefix) in asked:
                 expected += announce(path, [prefix], family_of(prefix), four_byte_asn=True)
-        assert sorted(outgoing.messages()) == sorted(expected)
+        assert sorted(outgoing.take_messages()) == sorted(expected)
         assert (outgoing.advertised, outgoing.not_advertised) == (after, routes.keys() - after.keys())
         assert outgoing.take_news() == {prefix: prefix in after for prefix in before.keys() ^ after.keys()}
 
@@ -143,4 +143,4 @@ def test_without_a_session_nothing_is_sent_or_reported():
     outgoing, _ = begun({V4: Route(), V6: Route()}, own={Family.IPV4: OWN4})
     outgoing.begin(None)
     outgoing.set_own({})
-    assert (list(outgoing.messages()), outgoing.not_advertised, outgoing.take_news()) == ([], set(), {})
+    assert (list(outgoing.take_messages()), outgoing.not_advertised, outgoing.take_news()) == ([], set(), {})

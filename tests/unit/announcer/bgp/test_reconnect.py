@@ -148,10 +148,10 @@ def test_another_source_address_resets_the_backoff():
 def test_rejections_shorten_long_pauses_and_do_not_use_them_up():
     backoff = Backoff()
     for _ in range(2):
-        quick = [backoff.failed(START, RETRY_S[-1], rejected=True) for _ in RETRY_S]
+        quick = [backoff.record_failure(START, RETRY_S[-1], rejected=True) for _ in RETRY_S]
         assert quick == [min(pause, QUICK_RETRY_S) for pause in RETRY_S]
         rest = [pause for pause in RETRY_S if pause >= QUICK_RETRY_S]
-        assert [backoff.failed(START, RETRY_S[-1], rejected=False) for _ in rest] == rest
+        assert [backoff.record_failure(START, RETRY_S[-1], rejected=False) for _ in rest] == rest
         backoff.reset()
 
 

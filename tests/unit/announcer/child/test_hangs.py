@@ -41,7 +41,7 @@ def test_early_checks_do_not_count(child):
 def test_pauses_of_the_whole_node_count_once_each_and_a_message_clears_them(child):
     for _ in range(10):
         assert not child.hangs_after(SILENT_CHECKS - 1, apart_s=3600)
-        child.detector.heard(child.now)
+        child.detector.record_message(child.now)
 
 
 def test_a_child_that_waits_for_the_cpu_or_the_disk_never_hangs(child):

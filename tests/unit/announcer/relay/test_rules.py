@@ -36,7 +36,7 @@ def text_of(version: int, spreading: bool, tee: bool) -> str:
         ipvs=not spreading,
         client_lists=[7],
     )
-    return re.sub(r"#.*", "", Tee(version, []).script(text) if tee else text)
+    return re.sub(r"#.*", "", Tee(version, []).rewrite_script(text) if tee else text)
 
 
 @pytest.fixture(params=itertools.product((4, 6), (False, True), (False, True)), ids=str)

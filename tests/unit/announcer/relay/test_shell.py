@@ -132,7 +132,7 @@ def test_a_commit_for_one_ip_version_neither_checks_the_other_table_nor_delays_i
 def test_counters_are_sent_although_commits_keep_delaying_the_check(process, monkeypatch):
     for table in process.shell._tables.values():
         monkeypatch.setattr(table, "sync", lambda _now: None)
-        monkeypatch.setattr(table, "counters", lambda: Counter(relayed=int(process.now)))
+        monkeypatch.setattr(table, "update_counters", lambda: Counter(relayed=int(process.now)))
     assert process.finish(ReadCounters(follow=True)) == [Counters()]
     for second in (1, 2):
         process.now = second

@@ -126,9 +126,9 @@ def test_a_silent_node_is_given_up_and_its_pods_with_it() -> None:
     node = build.node("n1")
     pods = [build.pod("a", node="n1", ready=True), build.pod("b", node="n2", ready=True)]
     core.renewed("n1", "t1", 0.0)
-    assert core.look([node], pods, 40.0, WALL) == []
+    assert core.advance([node], pods, 40.0, WALL) == []
     core.renewed("n1", "t1", 41.0)  # the same renewTime again is no sign of life
-    (change,) = core.look([node], pods, 41.0, WALL)
+    (change,) = core.advance([node], pods, 41.0, WALL)
     assert [path for path, _ in change.patches] == [
         "/api/v1/nodes/n1/status",
         "/api/v1/nodes/n1",
@@ -143,8 +143,8 @@ def test_silence_counts_only_while_the_one_who_looks_can_hear() -> None:
     node = build.node("n1")
     core.renewed("n1", "t1", 0.0)
     core.begin_anew(60.0)
-    assert core.look([node], [], 100.0, WALL) == []
-    assert [change.reason for change in core.look([node], [], 101.0, WALL)] == ["NodeNotReady"]
+    assert core.advance([node], [], 100.0, WALL) == []
+    assert [change.reason for change in core.advance([node], [], 101.0, WALL)] == ["NodeNotReady"]
 
 
 def test_pods_are_evicted_after_the_eviction_time_but_daemons_are_not() -> None:
@@ -152,9 +152,9 @@ def test_pods_are_evicted_after_the_eviction_time_but_daemons_are_not() -> None:
     taints = [{"key": UNREACHABLE, "effect": e} for e in ("NoSchedule", "NoExecute")]
     node = build.node("n1", ready=False, taints=taints)
     pods = [build.pod("a", node="n1"), build.pod("d", node="n1", owner="o")]
-    assert core.look([node], pods, 0.0, WALL) == []
-    assert core.look([node], pods, 41.0, WALL) == []
-    (change,) = core.look([node], pods, 342.0, WALL)
+    assert core.advance([node], pods, 0.0, WALL) == []
+    assert core.advance([node], pods, 41.0, WALL) == []
+    (change,) = core.advance([node], pods, 342.0, WALL)
     assert [p.metadata.name for p in change.evict] == ["a"]
 
 
@@ -163,7 +163,7 @@ def test_a_node_that_is_heard_again_loses_its_taint() -> None:
     node = build.node(
         "n1", taints=[{"key": UNREACHABLE, "effect": "NoExecute"}, {"key": "k", "effect": "NoSchedule"}]
     )
-    (change,) = core.look([node], [], 0.0, WALL)
+    (change,) = core.advance([node], [], 0.0, WALL)
     assert change.patches == [
         ("/api/v1/nodes/n1", {"spec": {"taints": [{"key": "k", "effect": "NoSchedule"}]}})
     ]

@@ -149,23 +149,23 @@ def test_a_created_pod_counts_before_the_watch_shows_it() -> None:
     view = PodView(store)
     made = build.pod("a")
     view.made(made, 0.0)
-    assert view.all(1.0) == [made]
+    assert view.refresh(1.0) == [made]
     store["default/a"] = build.pod("a", node="n1")
     view.seen("default/a")
-    assert view.all(1.0) == [store["default/a"]]
+    assert view.refresh(1.0) == [store["default/a"]]
 
 
 def test_a_pod_that_the_watch_never_shows_is_forgotten() -> None:
     view = PodView({})
     view.made(build.pod("a"), 0.0)
-    assert view.all(6.0) == []
+    assert view.refresh(6.0) == []
 
 
 def test_a_bound_pod_has_its_node_at_once() -> None:
     store = {"default/a": build.pod("a")}
     view = PodView(store)
     view.bound(store["default/a"], "n2", 0.0)
-    assert [p.spec.node_name for p in view.all(0.0)] == ["n2"]
+    assert [p.spec.node_name for p in view.refresh(0.0)] == ["n2"]
 
 
 def test_affinity_names_a_node_and_keeps_pods_apart() -> None:

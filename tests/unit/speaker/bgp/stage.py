@@ -54,7 +54,7 @@ class Listener(PeerSession):
 
     def change(self, changes):
         self.outgoing.change(changes)
-        list(self.outgoing.messages())
+        list(self.outgoing.take_messages())
         if news := self.outgoing.take_news():
             self.on_news(Told(news))
 

@@ -135,7 +135,7 @@ def test_frames_of_claims_are_understood_by_speakers_that_hold_one_size(
     def understood(by: Signer, said: bytes) -> bool:
         trailer = read(arp.trailer(said))
         assert trailer is not None
-        return by.verify(frame, trailer)
+        return by.try_accept(frame, trailer)
 
     assert [understood(released, said) for said in ours.sign_for_all(frame, Kind.HELLO)].count(True) == 1
     turns = [understood(released, ours.sign_rotating(frame, Kind.ANNOUNCEMENT, turn)) for turn in range(4)]
