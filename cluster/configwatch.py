@@ -81,10 +81,11 @@ class ConfigWatch:
     def service(self, change: Change[Service]) -> None:
         """Process a change of a Service. The caller must forward every change from its own watch of Services."""
         if isinstance(change, Synced):
-            self._synced("services")
-        elif self.sources.set_service(
-            change.obj.metadata.key, change.obj if isinstance(change, Upserted) else None
-        ):
+            self._mark_listed("services")
+            return
+        service = change.obj if isinstance(change, Upserted) else None
+        may_have_changed = self.sources.set_service(change.obj.metadata.key, service)
+        if may_have_changed:
             self._news.set()
 
     async def caught_up(self) -> None:
@@ -102,6 +103,11 @@ class ConfigWatch:
         """Whether the CRDs are there, and all resources were listed, with the Secrets and Nodes that they need."""
         return self._has_objects and (self._known("nodes") or not self.sources.needs_nodes)
 
+    def validate_unless_nodes_listed(self) -> None:
+        """Validate the latest resources if `complete` depends on the verdict, as it does until the Nodes are listed."""
+        if self._has_objects and not self._known("nodes"):
+            self.sources.validate_resources()
+
     @property
     def _has_objects(self) -> bool:
         needed = [kind.plural for kind in CONFIGURING] + ["secrets"] * self.sources.needs_secrets
@@ -114,7 +120,11 @@ class ConfigWatch:
         async with anyio.create_task_group() as tasks:
             named = f"metadata.name={self._config_name}"
             self._watch(
-                tasks, f"{core}/configmaps", ConfigMap, lambda _, one: sources.set_config_map(one), named
+                tasks,
+                f"{core}/configmaps",
+                ConfigMap,
+                lambda _, config_map: sources.set_config_map(config_map),
+                named,
             )
             self._watch_kind(tasks, POOL)
             while True:
@@ -128,27 +138,40 @@ class ConfigWatch:
                     self._watch_kind(tasks, kind)
                 if sources.needs_secrets:
                     self._watch(tasks, f"{core}/secrets", Secret, sources.set_secret, f"type={BASIC_AUTH}")
-                if self._has_objects and sources.needs_stored and lastvalid.NAME not in self._watched:
-                    self._watched.add(lastvalid.NAME)
-                    tasks.start_soon(self._watch_stored)
-                if self._has_objects and sources.needs_nodes:
-                    self._watch(tasks, "/api/v1/nodes", Node, sources.set_node)
-                if self._decided() and (reading := sources.reading()) != self.reading:
-                    self.reading = reading
-                    if isinstance(reading.found, Refusal) and reading.found.stored:
-                        log.warning("lastValidUsed", configmap=lastvalid.NAME)
-                    self._on_reading(reading)
+                if self._has_objects:
+                    sources.index_services()
+                    sources.validate_resources()
+                    self._watch_what_resources_need(tasks)
+                self._report_reading_if_decided()
                 self._on_sources()
         raise AssertionError("the loop ends by cancellation alone")
 
     def _known(self, *plurals: str) -> bool:
         return (self._listed | self._absent).issuperset(plurals)
 
-    def _decided(self) -> bool:
+    def _watch_what_resources_need(self, tasks: TaskGroup) -> None:
+        """Start watching the saved copy of the last valid pools, and the Nodes, if the resources need them."""
+        if self.sources.needs_stored and lastvalid.NAME not in self._watched:
+            self._watched.add(lastvalid.NAME)
+            tasks.start_soon(self._watch_stored)
+        if self.sources.needs_nodes:
+            self._watch(tasks, "/api/v1/nodes", Node, self.sources.set_node)
+
+    def _report_reading_if_decided(self) -> None:
+        """Update `reading` once all objects that decide it are listed, and call `on_reading` if it has changed."""
         services_decide = self.sources.both or self.sources.barred
         if not self._known("configmaps", POOL.plural) or (services_decide and not self._known("services")):
-            return False
-        return self.sources.source() == "configmap" or (self.complete and self._has_stored())
+            return
+        source = self.sources.select_source()
+        if source == "resources" and not (self.complete and self._has_stored()):
+            return
+        reading = self.sources.update_reading()
+        if reading == self.reading:
+            return
+        self.reading = reading
+        if isinstance(reading.found, Refusal) and reading.found.stored:
+            log.warning("lastValidUsed", configmap=lastvalid.NAME)
+        self._on_reading(reading)
 
     def _has_stored(self) -> bool:
         """Whether startup can stop waiting for the ConfigMap that stores the last valid pools.
@@ -171,7 +194,7 @@ class ConfigWatch:
 
         def changed(change: Change[ConfigMap]) -> None:
             if isinstance(change, Synced):
-                self._synced(lastvalid.NAME)
+                self._mark_listed(lastvalid.NAME)
                 return
             self.sources.set_stored(change.obj if isinstance(change, Upserted) else None)
             if self.sources.stored_error:
@@ -191,7 +214,7 @@ class ConfigWatch:
             await anyio.sleep(STORED_S)
             go_on(f"no answer within {STORED_S:g} s")
 
-    def _synced(self, plural: str) -> None:
+    def _mark_listed(self, plural: str) -> None:
         self._listed.add(plural)
         self.sources.barred &= plural != POOL.plural
         self.sources.has_crds |= plural == POOL.plural
@@ -225,11 +248,15 @@ class ConfigWatch:
 
         def changed(change: Change[T]) -> None:
             if isinstance(change, Synced):
-                self._synced(plural)
-            elif feed(change.obj.metadata.name, change.obj if isinstance(change, Upserted) else None):
+                self._mark_listed(plural)
+                return
+            may_have_changed = feed(
+                change.obj.metadata.name, change.obj if isinstance(change, Upserted) else None
+            )
+            if may_have_changed:
                 self._news.set()
 
-        def watching(is_open: bool) -> None:
+        def set_watching(is_open: bool) -> None:
             if is_open:
                 self._interrupted.discard(plural)
                 self._absent.discard(plural)
@@ -242,13 +269,13 @@ class ConfigWatch:
             item,
             field_selector=field_selector,
             rng=self._rng,
-            on_trouble=partial(self._trouble, plural),
-            on_watching=watching,
+            on_trouble=partial(self._handle_trouble, plural),
+            on_watching=set_watching,
             per_node=self._on_every_node and plural == "nodes",
         )
         tasks.start_soon(reflector.run, changed)
 
-    def _trouble(self, plural: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
+    def _handle_trouble(self, plural: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
         if isinstance(trouble, Trouble) and plural != "configmaps":
             barred = trouble.status == 403 and plural == POOL.plural and plural not in self._listed
             if barred or trouble.status == 404:

@@ -59,15 +59,21 @@ class Failures:
         self._backoff = Backoff(rng)
         self._troubles = ErrorLogFilter()
 
-    def failed(self, kind: Kind, error: ClusterError) -> float:
+    def record_failure(self, kind: Kind, error: ClusterError) -> float:
         """Log a failed write unless the error is a repeat, and return the seconds until the next attempt."""
-        if self._troubles.admit(kind.plural, str(error), time.monotonic()):
+        admitted = self._troubles.admit(kind.plural, str(error), time.monotonic())
+        if admitted:
             log.warning("statusNotWritten", kind=kind.name, error=str(error))
         return self._backoff.next_delay(error.wait_s)
 
-    def over(self) -> None:
+    def reset(self) -> None:
         """Reset the backoff after a successful write."""
         self._backoff.reset()
+
+    failed = record_failure
+    """The released name of `record_failure`."""
+    over = reset
+    """The released name of `reset`."""
 
 
 class Repairs:
@@ -91,15 +97,19 @@ class Repairs:
         """Return `{kind: keys}` for the objects that another program keeps overwriting, or `{}` if there are none."""
         return {self._kind: self._corrections.undone} if self._corrections.undone else {}
 
-    async def next(self, find_wrong: Callable[[], Collection[str]]) -> list[str]:
-        """Wait until a check is due, call `find_wrong` for the wrong objects' keys, and return those to correct now."""
+    async def take_due(self, find_wrong: Callable[[], Collection[str]]) -> list[str]:
+        """Wait until a check is due, call `find_wrong` for the wrong objects' keys, and return those to correct now.
+
+        They count as corrected from then on.
+        """
         await self._checks.next()
         corrections = self._corrections
         if (epoch := self._epoch()) != self._last_epoch:
             self._last_epoch = epoch
             corrections.reset()
         known = corrections.undone
-        due = corrections.select(find_wrong(), time.monotonic())
+        wrong = find_wrong()
+        due = corrections.select(wrong, time.monotonic())
         if corrections.undone:
             self.changed()
             if not known:
@@ -154,7 +164,7 @@ class StatusObjects:
         self._path = kind.path(namespace)
         self._labels = labels
         self._pod = pod
-        self._may_write = may_write
+        self._request_write = may_write
         self._failures = Failures(rng)
         selector = ",".join(f"{key}={value}" for key, value in labels.items())
         self._reflector = Reflector(client, self._path, Resource, label_selector=selector, rng=rng)
@@ -180,7 +190,7 @@ class StatusObjects:
         """Run until cancelled."""
         await self._news.wait()
         async with anyio.create_task_group() as tasks:
-            tasks.start_soon(self._reflector.run, self._changed)
+            tasks.start_soon(self._reflector.run, self._handle_change)
             tasks.start_soon(self._repair)
             while True:
                 await self._news.wait()
@@ -190,7 +200,7 @@ class StatusObjects:
                     await anyio.sleep(pause_s)
         raise AssertionError("the loop ends by cancellation alone")
 
-    def _changed(self, change: Change[Resource]) -> None:
+    def _handle_change(self, change: Change[Resource]) -> None:
         if isinstance(change, Synced):
             self._news.set()
         elif not isinstance(change, Deleted) or change.obj.metadata.name in self._wanted:
@@ -202,11 +212,14 @@ class StatusObjects:
 
     async def _repair(self) -> Never:
         while True:
-            for subject in await self.repairs.next(self._find_wrong):
-                self._due.update(dict.fromkeys(self._wrong.pop(subject)))
+            subjects = await self.repairs.take_due(self._recheck_objects)
+            for subject in subjects:
+                names = self._wrong.pop(subject)
+                self._due.update(dict.fromkeys(names))
                 self._news.set()
 
-    def _find_wrong(self) -> Collection[str]:
+    def _recheck_objects(self) -> Collection[str]:
+        """Rebuild `_wrong` from the objects that were wrong before or have changed since, and return its keys."""
         names = self._seen.union(*self._wrong.values())
         self._seen = set()
         self._wrong = {}
@@ -222,7 +235,8 @@ class StatusObjects:
 
     async def _reconcile_next(self) -> float:
         """Reconcile the next queued object, and return the seconds to wait afterwards."""
-        if not self._may_write():
+        allowed = self._request_write()
+        if not allowed:
             return PAUSE_S
         name = next(iter(self._due))
         self._writing = name
@@ -231,10 +245,10 @@ class StatusObjects:
             wrote = await self._write(name)
         except ClusterError as error:
             self._due[name] = None
-            return self._failures.failed(self._kind, error)
+            return self._failures.record_failure(self._kind, error)
         finally:
             self._writing = ""
-        self._failures.over()
+        self._failures.reset()
         return self.pause_s if wrote else 0.0
 
     async def _write(self, name: str) -> bool:
@@ -244,7 +258,8 @@ class StatusObjects:
             if present is not None:
                 await self._delete(name, {"uid": present.metadata.uid})
             return present is not None
-        present = present or await self._create(name, report)
+        if present is None:
+            present = await self._create(name, report)
         patch = status_patch(report.status, present.status)
         if patch is None:
             return False

@@ -51,7 +51,8 @@ def bounded(
     """
     meter = _Meter()
     for event in events:
-        if meter.count(event) > max_depth:
+        depth = meter.add(event)
+        if depth > max_depth:
             raise BoundError(event, f"is not YAML: nested deeper than {max_depth} levels")
         if max_values is not None and meter.values > max_values:
             raise BoundError(event, f"holds more than {max_values} values, aliases followed")
@@ -72,7 +73,7 @@ class _Meter:
         self._deepest = [0]
         """The deepest level so far: in the text, and in each open list or mapping."""
 
-    def count(self, event: yaml.Event) -> int:
+    def add(self, event: yaml.Event) -> int:
         """Add one parser event to the totals, and return the nesting depth that it reaches."""
         level = len(self._open)
         if isinstance(event, yaml.ScalarEvent):
@@ -95,13 +96,13 @@ class _Meter:
                 levels = level - len(self._open)
                 self._anchors[anchor] = _Size(self.values - values, self._characters - characters, levels)
         elif isinstance(event, yaml.AliasEvent):
-            level += self._follow(event)
+            level += self._add_alias(event)
         elif isinstance(event, yaml.DocumentStartEvent):
             self._anchors.clear()
         self._deepest[-1] = max(self._deepest[-1], level)
         return level
 
-    def _follow(self, alias: yaml.AliasEvent) -> int:
+    def _add_alias(self, alias: yaml.AliasEvent) -> int:
         """Add an alias's expansion to the totals, and return its depth. The loader rejects undefined aliases later."""
         size = self._anchors.get(alias.anchor or "", _Size(0, 0, 0))
         if size is None:

@@ -173,7 +173,10 @@ class Allocator(Ledger):
         terms: Terms,
         asked: str | None,
     ) -> AllocationError:
-        """Build the error for a Service that found no addresses of these IP versions in the pools `names`."""
+        """Build the error for a Service that found no addresses of these IP versions in the pools `names`.
+
+        The part of the message that does not depend on the Service is cached.
+        """
         states = list(map(self._pools.states.__getitem__, names))
         gone = [
             (state.pool.name, version)
@@ -255,6 +258,8 @@ class Allocator(Ledger):
 
         An address from its status or spec.externalIPs is preferred. Next is the first in pool order that is free or
         can be shared.
+
+        That a pool has no free address is cached in `full`, which only speeds up `choose`.
         """
         for address in self._preferred(service, terms):
             if address.version == version and self._pools.find(address) is state:

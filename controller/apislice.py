@@ -113,7 +113,8 @@ class ApiSliceWriter:
             return [self._key] if self._written and self._wanted and differs(present, self._written) else []
 
         while True:
-            if await self.repairs.next(wrong):
+            due = await self.repairs.take_due(wrong)
+            if due:
                 self._written = None
                 self._news.set()
 

@@ -63,7 +63,7 @@ class _Contest:
     others: frozenset[str] = frozenset()
     reported_at: float = -math.inf
 
-    def undone(self, now: float) -> None:
+    def record_undone(self, now: float) -> None:
         """Schedule the next rewrite, because another controller has overwritten the one that was made at `due`."""
         pace = self.pace
         self.undone_in_a_row = self.undone_in_a_row + 1 if now - self.due < pace.undone_within_s else 0
@@ -85,7 +85,7 @@ class WriteConflicts:
         self._statuses: dict[str, _Contest] = {}
         self._annotations: dict[str, _Contest] = {}
 
-    def seen(
+    def record_overwrite(
         self,
         key: str,
         addresses: Sequence[str],
@@ -105,7 +105,7 @@ class WriteConflicts:
             _forget_old(known, now)
             contest = _Contest(OF_ANNOTATIONS if annotations else OF_STATUS, due=now, seen=now)
         elif now >= contest.due:
-            contest.undone(now)
+            contest.record_undone(now)
         contest.seen = now
         known.pop(key, None)
         known[key] = contest
@@ -125,7 +125,7 @@ class WriteConflicts:
             EventFact("Warning", REASON, _text(addresses, names, annotations)),
         )
 
-    def written(self, key: str, now: float) -> None:
+    def record_written(self, key: str, now: float) -> None:
         """Record that a Service's status has been written, because a rewrite can be made long after it was due."""
         if contest := self._statuses.get(key):
             contest.due = max(contest.due, now)

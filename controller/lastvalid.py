@@ -89,7 +89,10 @@ class LastValidWriter:
 
     async def _repair(self) -> Never:
         while True:
-            if await self.repairs.next(lambda: [NAME] if self._is_changed() and not self._due() else []):
+            due = await self.repairs.take_due(
+                lambda: [NAME] if self._is_changed() and not self._due() else []
+            )
+            if due:
                 self._repair_due = True
                 self._news.set()
 

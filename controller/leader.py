@@ -143,8 +143,11 @@ class Leader:
         of_slice = self.api_slice.repairs.undone() if self.api_slice else {}
         return self.contests.undone(time.monotonic()) | self._undone() | of_slice
 
-    def healthy(self) -> str | None:
-        """Return None while the reconcile loop makes progress, or else a message for the failing health check."""
+    def check_health(self) -> str | None:
+        """Return None while the reconcile loop makes progress, or else a message for the failing health check.
+
+        If the loop seems stuck, an idle leader also renews its Lease early, in case the loop waits for that.
+        """
         idle_s = time.monotonic() - self._last_step
         if not self.core.busy or idle_s <= STUCK_S:
             return None
@@ -228,7 +231,7 @@ class Leader:
             before_relist=config.caught_up,
         )
         self._services = reflector
-        await reflector.run(partial(self._service, config))
+        await reflector.run(partial(self._handle_service, config))
 
     def _service_trouble(self, trouble: Trouble | Recovered | ObjectSkipped) -> None:
         self._trouble("services", trouble)
@@ -301,7 +304,7 @@ class Leader:
             on_sources=self._statuses.changed,
         )
 
-    def _service(self, config: ConfigWatch, change: Change[Service]) -> None:
+    def _handle_service(self, config: ConfigWatch, change: Change[Service]) -> None:
         config.service(change)
         self._changes += 1
         match change:
@@ -327,7 +330,9 @@ class Leader:
         self._about = reading.about or self._about
         self._named = {"configmap": self._options.config_name} if reading.source == "configmap" else {}
         self.core.no_pool = no_pool(self._namespace) if reading.source == "resources" else ""
-        self._log([*self.core.take_config(reading.found), *self.core.set_unused(reading.unused)])
+        config_facts = self.core.take_config(reading.found)
+        unused_facts = self.core.set_unused(reading.unused)
+        self._log([*config_facts, *unused_facts])
         if self.core.allocator.reservations.needs_labels:
             self._needs_namespaces.set()
         self._news.set()
@@ -337,7 +342,7 @@ class Leader:
         while True:
             await self._rest_of_list()
             # Reconciling posts Events and logs at once, so it requires the Lease just as a status write does.
-            await self._may_act()
+            await self._wait_until_allowed()
             self._statuses.changed()
             self.core.handle_timer(time.monotonic())
             for _ in range(STEPS_PER_ITERATION):
@@ -350,7 +355,7 @@ class Leader:
                     break
                 self._perform(step, events)
 
-    async def _may_act(self) -> None:
+    async def _wait_until_allowed(self) -> None:
         """Wait until this process holds the Lease and, after an API outage, its cached Services are current again.
 
         Acting on stale Services would overwrite addresses that were restored from an etcd backup.
@@ -379,7 +384,8 @@ class Leader:
             await self._unconfirmed.next()
             if self.core.writing:
                 self._unconfirmed.changed()
-            for key in self.core.overdue():
+            overdue = self.core.take_overdue()
+            for key in overdue:
                 self.writes.add(key)
                 self._write_news.set()
 
@@ -395,7 +401,7 @@ class Leader:
         facts = list(step.facts)
         posts = list(step.events)
         if step.others is not None or step.undone:
-            due, fact, event = self.contests.seen(
+            due, fact, event = self.contests.record_overwrite(
                 key, list(map(str, step.outcome.addresses)), step.others or (), time.monotonic(), step.undone
             )
             facts += [fact] if fact else []
@@ -427,7 +433,7 @@ class Leader:
     async def _write(self, writer: StatusWriter) -> Never:
         """One worker: write statuses, each until it is written or no longer wanted."""
         while True:
-            await self._may_act()
+            await self._wait_until_allowed()
             key = self.writes.take(time.monotonic())
             if key is None:
                 await self._wait_for_writes()
@@ -440,7 +446,7 @@ class Leader:
                 self.cancelled.pop(key, None)
                 self._write_failed(key, error)
             else:
-                self.writes.done(key)
+                self.writes.record_success(key)
                 if held.cancelled_caught:
                     self.cancelled[key] = self.cancelled.get(key, 0) + 1
                     self.writes.add(key)
@@ -450,16 +456,17 @@ class Leader:
                 self._under_way -= 1
 
     async def _write_one(self, writer: StatusWriter, key: str) -> None:
-        if (wanted := self.core.wanted(key)) is None:
+        wanted = self.core.take_write(key)
+        if wanted is None:
             return
         service, ingress = wanted
         annotations = self.core.annotations(key)
         stored = await writer.write(service, ingress, annotations)
         if stored is not None:
             self._counts.status_writes += 1
-            self.contests.written(key, time.monotonic())
+            self.contests.record_written(key, time.monotonic())
             self._unconfirmed.changed()
-            self._log(self.core.written(service, ingress, annotations, slim_service(stored)))
+            self._log(self.core.record_written(service, ingress, annotations, slim_service(stored)))
             self._news.set()
 
     async def _wait_for_writes(self) -> None:
@@ -476,7 +483,9 @@ class Leader:
         Any other failure may concern only this Service. That includes a 500, which an admission webhook can cause.
         """
         everything = isinstance(error, UnreachableError) or error.status in _SERVER_WIDE
-        delay_s = self.writes.failed(key, time.monotonic(), everything=everything, retry_after_s=error.wait_s)
+        delay_s = self.writes.record_failure(
+            key, time.monotonic(), everything=everything, retry_after_s=error.wait_s
+        )
         self._counts.update_errors += 1
         self._write_news.set()
         log.error(

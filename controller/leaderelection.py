@@ -216,7 +216,7 @@ class LeaderElection:
     async def _read(self, client: ApiClient) -> Record:
         """Read the Lease of this load balancer class, or the default Lease if RBAC forbids that.
 
-        The Role in the manifests allows only the default Lease.
+        Later requests go to the Lease that was read. The Role in the manifests allows only the default Lease.
         """
         if self._of_class != NAME:
             of_class = await self._switch_to_class(client)

@@ -55,7 +55,7 @@ class Controller:
         self._options = options
         self._rng = rng or random.Random()  # noqa: S311  (jitter)
         self._counts = Counts()
-        self._lease = LeaderElection(options, partial(self._trouble, "leases"))
+        self._lease = LeaderElection(options, partial(self._note_trouble, "leases"))
         self._term = self._new_term()
         self._events: EventRecorder | None = None
         self._stop = anyio.Event()
@@ -97,9 +97,12 @@ class Controller:
             return f"the configuration is not read yet: {why}"
         return f"the ConfigMap is not read yet: {errors.get('configmaps', why)}"
 
-    def healthy(self) -> str | None:
+    def check_health(self) -> str | None:
         """Return None while the reconcile loop makes progress, or else a message for the failing health check."""
-        return self._term.healthy()
+        return self._term.check_health()
+
+    healthy = check_health
+    """The released name of `check_health`."""
 
     async def status(self, _params: Mapping[str, str]) -> bytes:
         """Return the JSON body of /status. `_params` has the query parameters; its name is kept for compatibility."""
@@ -126,8 +129,10 @@ class Controller:
         if not (core.services_synced and self._lease.leading()):
             return Inventory()
         steps = inventory_in_batches(core.all_services(), core.config, self._options.lb_class)
-        while (done := next(steps)) is None:
+        done = next(steps)
+        while done is None:
             await anyio.lowlevel.checkpoint()
+            done = next(steps)
         return done
 
     def stop(self) -> None:
@@ -168,10 +173,10 @@ class Controller:
             try:
                 found = await self._list_predecessors(client, namespace)
             except ClusterError as error:
-                self._trouble("leases", Trouble(str(error), 0.0, error.status))
+                self._note_trouble("leases", Trouble(str(error), 0.0, error.status))
                 await anyio.sleep(max(POLL_S, min(error.wait_s, MAX_RETRY_AFTER_S)))
                 continue
-            self._trouble("leases", Recovered())
+            self._note_trouble("leases", Recovered())
             before = self._blocked
             self._blocked = why_waiting(found, namespace) if found else ""
             if not found:
@@ -209,14 +214,15 @@ class Controller:
             self._troubles.errors.clear()
 
     def _new_term(self) -> Leader:
-        return Leader(self._options, self._lease, self._counts, self._rng, self._trouble)
+        return Leader(self._options, self._lease, self._counts, self._rng, self._note_trouble)
 
     def _client(self) -> ApiClient:
         return ApiClient(process_access(self._options.kubeconfig, os.environ))
 
-    def _trouble(self, kind: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
+    def _note_trouble(self, kind: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
         self._counts.update_errors += isinstance(trouble, ObjectSkipped)
-        if line := self._troubles.note(kind, trouble, time.monotonic()):
+        line = self._troubles.note(kind, trouble, time.monotonic())
+        if line:
             getattr(log, line.level)(line.event, **line.fields)
 
 

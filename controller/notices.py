@@ -74,7 +74,7 @@ class Notices:
             for event in events
         )
 
-    def without_config(self, service: Service, why: str, remedy: Allocation) -> tuple[EventFact, ...]:
+    def record_no_config(self, service: Service, why: str, remedy: Allocation) -> tuple[EventFact, ...]:
         """Mark a Service as pending for lack of a configuration. Returns the Event, unless it was posted before."""
         pending = Pending(service, why, advice=self._about(service, Advice(remedy)))
         repeated = self._note_pending(pending)

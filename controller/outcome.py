@@ -145,7 +145,7 @@ class Findings:
         self._advice = _GENERAL
         self.invalid = False
 
-    def invalid_request(self, error: str) -> None:
+    def record_invalid_request(self, error: str) -> None:
         """Record, once, a warning that the Service's address request is invalid. It keeps its present addresses."""
         if not self.invalid:
             self.invalid = True
@@ -154,13 +154,13 @@ class Findings:
                 EventFact("Warning", "LoadBalancerFailed", text, Advice(Allocation.INVALID_REQUEST))
             )
 
-    def too_few_cluster_ips(self, error: str) -> None:
+    def record_too_few_cluster_ips(self, error: str) -> None:
         """Record a warning that the Service requires dual stack, but has a clusterIP of only one family."""
         self._events.append(
             EventFact("Warning", "not enough clusterips", error, Advice(Allocation.ONE_CLUSTER_IP))
         )
 
-    def lost(self, address: Address, reason: str, why: str) -> None:
+    def record_loss(self, address: Address, reason: str, why: str) -> None:
         """Record that the Service loses an address. `reason` is a code, and `why` the explanation for users."""
         self._lost.append(why)
         self._facts.append(cleared(self._key, str(address), reason, why))
@@ -170,7 +170,7 @@ class Findings:
         elif reason == "familyMismatch":
             self._events.append(EventFact("Normal", "ClearAssignment", f'Released IP "{address}": {why}'))
 
-    def failed(self, error: str, code: PendingCode, advice: Advice) -> None:
+    def record_failure(self, error: str, code: PendingCode, advice: Advice) -> None:
         """Record the error, log line and warning Event for a failed allocation."""
         self._error = error
         self._error_code = code
@@ -181,7 +181,9 @@ class Findings:
         text = f'Failed to allocate IP for "{self._key}": {error}'
         self._events.append(EventFact("Warning", "AllocationFailed", text))
 
-    def assigned(self, addresses: Sequence[Address], pool: str | None, *, additional: bool = False) -> None:
+    def record_assignment(
+        self, addresses: Sequence[Address], pool: str | None, *, additional: bool = False
+    ) -> None:
         """Record the log lines and the Event for newly assigned addresses.
 
         `additional` marks a Service's second one.
@@ -197,7 +199,7 @@ class Findings:
         )
         self._events.append(EventFact("Normal", "IPAllocated", text))
 
-    def one_only(self, kept: Address, error: str, *, needs_both: bool, advice: Advice) -> None:
+    def record_one_only(self, kept: Address, error: str, *, needs_both: bool, advice: Advice) -> None:
         """Record that a dual-stack Service keeps one address, but gets none of the other family.
 
         `needs_both` is true for RequireDualStack, and makes the resulting Event a warning.

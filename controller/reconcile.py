@@ -146,7 +146,8 @@ class Reconciler:
         if restored and self.ready:
             self._statuses.reassert(service, self._statuses.current(service))
         self._statuses.note(service)
-        return [*facts, *self._retry_after_release(before)]
+        retried = self._retry_after_release(before)
+        return [*facts, *retried]
 
     def remove_service(self, key: str) -> list[LogFact]:
         """Forget a deleted Service, and free its addresses for other Services."""
@@ -163,7 +164,8 @@ class Reconciler:
         self.allocator.release(key)
         self.allocator.stop_keeping(key)
         self.allocator.show(key, (), Terms())
-        self._queue.update(dict.fromkeys(set_uses(key, (), Terms(), self.allocator)))
+        affected = set_uses(key, (), Terms(), self.allocator)
+        self._queue.update(dict.fromkeys(affected))
         self._queue.pop(key, None)
         self.allocator.set_finalizers(key, ())
         retried = self._retry_after_release(before)
@@ -272,7 +274,8 @@ class Reconciler:
         unclear: tuple[LogFact, ...] = ()
         if ours:
             current = self._statuses.current(service)
-            self._queue.update(dict.fromkeys(self._restores.reclaim(service, current)))
+            affected = self._restores.reclaim(service, current)
+            self._queue.update(dict.fromkeys(affected))
             outcome = self._decide(service, current)
             if not current and key not in self._writes.open:
                 unclear = unclear_status(service, outcome)
@@ -342,15 +345,18 @@ class Reconciler:
 
     def _wait(self, service: Service) -> Step:
         """Mark a Service as pending because there is no configuration, and return a Step with any new warning Event."""
-        events = self._notices.without_config(
+        events = self._notices.record_no_config(
             service,
             no_config(self.refusal, self.config_name, self.no_pool),
             no_config_remedy(self.refusal, self.no_pool),
         )
         return Step(service, Outcome(None, obstacle="noConfig"), events, (), write=False)
 
-    def wanted(self, key: str) -> tuple[Service, list[LoadBalancerIngress]] | None:
-        """The Service and the ingress list to write into its status; None if no write is needed."""
+    def take_write(self, key: str) -> tuple[Service, list[LoadBalancerIngress]] | None:
+        """Return the Service and the ingress list to write into its status, or None if no write is needed.
+
+        The write is recorded as sent, so its addresses count as possibly stored from now on.
+        """
         write = self._writes.open.get(key)
         service = self._services.get(key)
         if (
@@ -360,14 +366,14 @@ class Reconciler:
             or not service.is_of_class(self._lb_class)
         ):
             return None
-        write.send()
+        write.mark_sent()
         return service, write.outcome.ingress
 
     def annotations(self, key: str) -> dict[str, str | None]:
         """Return the annotations to send with the Service's pending status write. The value None removes one."""
         return annotations_for(self._writes.open[key].outcome, self.allocator)
 
-    def written(
+    def record_written(
         self,
         service: Service,
         ingress: list[LoadBalancerIngress],
@@ -408,17 +414,22 @@ class Reconciler:
         self._statuses.note(self._services[key])
         return self._retry_after_release(before)
 
+    wanted = take_write
+    """The released name of `take_write`."""
+    written = record_written
+    """The released name of `record_written`."""
+
     @property
     def writing(self) -> bool:
         """Whether any status write is still unsent, or not yet confirmed by the watch."""
         return bool(self._writes.open)
 
-    def overdue(self) -> list[str]:
+    def take_overdue(self) -> list[str]:
         """Return the Services whose status must be written again, because the watch has not confirmed the last write.
 
-        Call it every few seconds while `writing` is true.
+        Each call counts towards that limit. Call it every few seconds while `writing` is true.
         """
-        return self._writes.overdue()
+        return self._writes.take_overdue()
 
     @property
     def services(self) -> int:
@@ -463,7 +474,8 @@ class Reconciler:
         config = self._gate.take(found, self.allocator.conflict, loaded=self.config is not None)
         refusal = self.refusal
         if config is not None:
-            facts.append(self._load(config, mended=before is not None and refusal is None))
+            loaded = self._load(config, mended=before is not None and refusal is None)
+            facts.append(loaded)
         elif refusal is None:
             self._queue_all()
             facts.append(LogFact("noConfig", {"why": self.no_pool} if self.no_pool else {}))
@@ -528,7 +540,8 @@ class Reconciler:
         key = service.metadata.key
         used = self._use_reader.used_by(service, labels_expected=self._expects_namespaces)
         if used or self.allocator.external_uses.of(key):
-            self._queue.update(dict.fromkeys(set_uses(key, used, terms_of(service), self.allocator)))
+            affected = set_uses(key, used, terms_of(service), self.allocator)
+            self._queue.update(dict.fromkeys(affected))
 
     def _queue_neighbours(self, key: str) -> None:
         if self.allocator.external_uses.by_address:

@@ -158,25 +158,30 @@ class ResourceStatusWriter:
                 if not self._leading():
                     self._written.clear()
                     batches.changed()
-                elif (
-                    watch.complete
-                    and watch.reading is not None
-                    and (last or any(watch.sources.resources.values()))
+                    continue
+                watch.validate_unless_nodes_listed()
+                reading = watch.reading
+                if (
+                    not watch.complete
+                    or reading is None
+                    or not (last or any(watch.sources.resources.values()))
                 ):
-                    now = watch.sources.verdict(), watch.reading
-                    if now != last or time.monotonic() >= count_at:
-                        last = now
-                        count_at = time.monotonic() + COUNT_S
-                        unused = now[1].unused if now[1].source == "configmap" else ""
-                        if await self._write_all(now[0], unused):
-                            continue
-                    batches.changed()
+                    continue
+                verdict = watch.sources.validate_resources()
+                if (verdict, reading) != last or time.monotonic() >= count_at:
+                    last = verdict, reading
+                    count_at = time.monotonic() + COUNT_S
+                    unused = reading.unused if reading.source == "configmap" else ""
+                    all_written = await self._write_all(verdict, unused)
+                    if all_written:
+                        continue
+                batches.changed()
         raise AssertionError("the loop ends by cancellation alone")
 
     async def _repair(self, batches: Batches) -> Never:
         self._watch.on_resource = self._repairs.changed
         while True:
-            due = await self._repairs.next(self._recheck_overwritten)
+            due = await self._repairs.take_due(self._recheck_overwritten)
             if due:
                 self._overwritten.update(due)
                 batches.changed()
@@ -205,13 +210,15 @@ class ResourceStatusWriter:
         for kind, resource, status in wanted:
             written = self._written.get(resource.metadata.uid)
             if written is None or written.status != status or _key(kind, resource) in self._overwritten:
-                if not self._request_write():
+                allowed = self._request_write()
+                if not allowed:
                     return False
                 try:
                     with self._guard() as scope:
                         await self._write(kind, resource, status)
                 except ClusterError as error:
-                    await anyio.sleep(self._failures.failed(kind, error))
+                    retry_s = self._failures.record_failure(kind, error)
+                    await anyio.sleep(retry_s)
                     return False
                 if scope.cancelled_caught:
                     return False
@@ -229,7 +236,7 @@ class ResourceStatusWriter:
                 # its status cannot be written. An Event still reports its error.
                 if error.status not in (404, 422):
                     raise
-            self._failures.over()
+            self._failures.reset()
         before = self._written.get(metadata.uid)
         (valid,) = status.conditions
         self._written[metadata.uid] = _Written(status, stored)

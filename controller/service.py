@@ -151,7 +151,7 @@ def converge(
     found = Findings(key, allocator.source)
     terms = terms_of(service)
     if allocator.source == "resources" and needs_both(service) and len(versions_of(service)) < 2:
-        found.too_few_cluster_ips(_not_enough(service))
+        found.record_too_few_cluster_ips(_not_enough(service))
     kept = _keep(service, current, terms, allocator, found)
     former = _regainable(service, former, terms, allocator)
     if kept:
@@ -161,14 +161,14 @@ def converge(
         try:
             addresses = _allocate(service, terms, allocator, former)
         except AllocationError as error:
-            found.failed(str(error), error.code, error.advice)
+            found.record_failure(str(error), error.code, error.advice)
             return found.outcome((), None)
-        found.assigned(_in_order(service, addresses), allocator.pool_of(key))
+        found.record_assignment(_in_order(service, addresses), allocator.pool_of(key))
     if not found.invalid:
         try:
-            added = _complete(service, terms, allocator, former)
+            added = _assign_second(service, terms, allocator, former)
         except AllocationError as error:
-            found.one_only(
+            found.record_one_only(
                 allocator.addresses_of(key)[0],
                 str(error),
                 needs_both=needs_both(service),
@@ -176,7 +176,7 @@ def converge(
             )
         else:
             if added is not None:
-                found.assigned((added,), allocator.pool_of(key), additional=True)
+                found.record_assignment((added,), allocator.pool_of(key), additional=True)
     # Sort the addresses only if one was added, so that taking over from MetalLB rewrites no status just for its order.
     now = allocator.addresses_of(key)
     if len(now) > len(kept):
@@ -307,15 +307,16 @@ def _keep(
         try:
             unfit = _unfit(service, address, terms, allocator)
         except RequestError as error:
-            found.invalid_request(str(error))
+            found.record_invalid_request(str(error))
             unfit = None
         if unfit is None:
             kept.append(address)
         else:
-            found.lost(address, *unfit)
+            found.record_loss(address, *unfit)
     if len(kept) == 1 < len(current) and (pool := _pool_to_follow(service, kept[0], terms, allocator)):
         why = f'the Service asks for an address of pool "{shown(pool)}", and one pool must hold both'
-        found.lost(kept.pop(), "differentPoolRequested", why)
+        last = kept.pop()
+        found.record_loss(last, "differentPoolRequested", why)
     return kept
 
 
@@ -429,7 +430,7 @@ def _allocate_with(
     return allocator.choose(key, choices, terms, pool, requested)
 
 
-def _complete(
+def _assign_second(
     service: Service, terms: Terms, allocator: Allocator, former: Sequence[Address]
 ) -> Address | None:
     """Assign a dual-stack Service its missing second address, from the pool of its first, and return it.

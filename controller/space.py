@@ -45,7 +45,10 @@ class Space:
         return None if shift is None or (self._avoid_buggy and is_buggy(address)) else int(address) + shift
 
     def first_free(self, used: Container[Address]) -> Address | None:
-        """The first address that is not in `used`; None if there is none."""
+        """The first address that is not in `used`; None if there is none.
+
+        The search's position is cached, so call `give_back` for each address that leaves `used`.
+        """
         while self._returned:
             address = self._at(self._returned[0])
             if address not in used and not is_router_anycast(address):

@@ -56,7 +56,7 @@ class WorkQueue:
     def take(self, now: float) -> str | None:
         """Dequeue the next due key, or return None.
 
-        No other worker gets that key until `done` or `failed` is called.
+        No other worker gets that key until `record_success` or `record_failure` is called.
         """
         if now < self._paused_until:
             return None
@@ -72,7 +72,7 @@ class WorkQueue:
         self._busy.add(key)
         return key
 
-    def done(self, key: str) -> None:
+    def record_success(self, key: str) -> None:
         """Mark a key as processed, reset its backoff, and end any pause of the whole queue."""
         self._busy.discard(key)
         self._backoffs.pop(key, None)
@@ -82,7 +82,7 @@ class WorkQueue:
             self._again.discard(key)
             self._ready[key] = None
 
-    def failed(self, key: str, now: float, *, everything: bool, retry_after_s: float = 0.0) -> float:
+    def record_failure(self, key: str, now: float, *, everything: bool, retry_after_s: float = 0.0) -> float:
         """Schedule the retry of a failed key, and return the delay in seconds.
 
         `everything` marks a server-wide failure: the whole queue pauses, and the key moves to its end.

@@ -11,7 +11,7 @@ from cluster.services.status import displaced, shows
 from controller.outcome import Outcome, ingress_of
 
 _RESEND_EVERY_CHECKS: Final = 20
-"""A status write that the watch never confirms is resent once in this many calls of `Writes.overdue`."""
+"""A status write that the watch never confirms is resent once in this many calls of `Writes.take_overdue`."""
 
 _Content: TypeAlias = tuple[tuple[Address, ...], str | None]
 """The addresses and the pool, which determine everything that is written to a Service."""
@@ -23,7 +23,7 @@ class Write:
 
     `sent` are the addresses that the server may have stored. `echoes` are all statuses sent since the watch was last
     up to date. `written_for` is the version of the Service on which the last write was based, and `stored` is the
-    server's response. `overdue_checks` counts the calls of `Writes.overdue` since then. `resend` marks an overdue
+    server's response. `overdue_checks` counts the calls of `Writes.take_overdue` since then. `resend` marks an overdue
     write, which is sent again.
     """
 
@@ -37,7 +37,7 @@ class Write:
     stripped: bool = False
     """Whether the API server accepted the write but stored a different status, as a mutating webhook can cause."""
 
-    def send(self) -> None:
+    def mark_sent(self) -> None:
         """Record that a request with this status is being sent."""
         self.sent |= frozenset(self.outcome.addresses)
         self.echoes |= {self.outcome.addresses}
@@ -105,7 +105,7 @@ class Writes:
         write.stripped = True
         self.last[key] = write.outcome.addresses, write.outcome.pool
 
-    def overdue(self) -> list[str]:
+    def take_overdue(self) -> list[str]:
         """Mark the writes that the watch has not confirmed in time for resending, and return their Service keys.
 
         A restore of etcd may have lost them.

@@ -178,7 +178,7 @@ class Shortlist:
         """Return the relay group's members, in the order in which a relayed packet visits them.
 
         The order depends on hashes alone, although node weights affect who is a member. So nodes that disagree about
-        the weights still pass packets around the group in the same direction.
+        the weights still pass packets around the group in the same direction. That order is cached.
         """
         members = self._ranked[: self._length() if self._uncounted else self._rule.size]
         if self._by_digest_alone:

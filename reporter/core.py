@@ -11,7 +11,7 @@ import math
 import random
 import zlib
 from collections import Counter, deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from http import HTTPStatus
@@ -233,7 +233,7 @@ class ReporterCore:
             self.detector.probes.pods_changed([new])
         if new.mark is not None and not was_marked:
             if old is not None:
-                self._faults.succeeded("pod", new.metadata.namespace)
+                self._faults.record_success("pod", new.metadata.namespace)
             self.detector.mark_seen(node, new.metadata.namespace, now)
             # This Pod was just marked as not ready, perhaps by the other replica. Rerun the failure detector before the
             # next write, so that older evidence that the node is alive does not make the Pod ready again.
@@ -250,7 +250,7 @@ class ReporterCore:
 
     def ask_failed(self, ask: Ask, error: str, now: float) -> None:
         """A request to a speaker has got no valid answer."""
-        self.detector.speakers.failed(ask, error, now)
+        self.detector.speakers.record_failure(ask, error, now)
         self._wake_if_busy(now)
 
     def receive_answer(self, probe: Probe, now: float, answer: Answer = Answer.ACCEPTED) -> None:
@@ -275,8 +275,8 @@ class ReporterCore:
             self._may_write(now) and self._throttle.is_open(now) and self._throttle.has_budget(namespace, now)
         ):
             return RetryDecision.HELD
-        wanted = any(planned.includes(write) for planned in self._wanted(namespace, now))
-        self._throttle.planned(namespace, self.view.steps - steps, now)
+        wanted = any(planned.includes(write) for planned in self._plan_writes(namespace, now))
+        self._throttle.charge_planning(namespace, self.view.steps - steps, now)
         return RetryDecision.WANTED if wanted else RetryDecision.HELD
 
     def write_repeated(self, write: Write, now: float) -> None:
@@ -287,16 +287,18 @@ class ReporterCore:
 
     def write_throttled(self, write: Write, retry_after_s: float, now: float) -> None:
         """Pause all writes after a 429. If the write was for the ConfigMap, pause only the ConfigMap's writes."""
-        (self._publisher if write.kind == "configmap" else self._throttle).pause(retry_after_s, now)
+        limiter = self._publisher if write.kind == "configmap" else self._throttle
+        limiter.pause(retry_after_s, now)
 
     def write_ended(self, write: Write, status: int, now: float, *, error: str = "") -> None:
         """Record a write's final HTTP status, which is 0 if no response arrived."""
-        (self._publisher if write.kind == "configmap" else self._throttle).ended(write, status, now)
+        limiter = self._publisher if write.kind == "configmap" else self._throttle
+        limiter.record_end(write, status, now)
         if write.is_removal:
             self._removing -= Counter([write.node])
         if status == HTTPStatus.OK:
             result = "ok"
-            self._faults.succeeded(write.kind, write.namespace)
+            self._faults.record_success(write.kind, write.namespace)
             if write.is_removal:
                 self._removed[write.node] += 1
         elif status in STALE:
@@ -307,13 +309,13 @@ class ReporterCore:
             result = "failed"
         else:
             result = "refused"
-            self._refused(write, error, now)
+            self._record_refusal(write, error, now)
         if result in ("throttled", "failed"):
             message = f"writes keep failing, the last to {write.path}: {error or 'no answer'}"
             self._faults.add(Obstacle.WRITES_FAIL, write.kind, write.namespace, message, now)
         self.write_counts[write.kind, result] += 1
 
-    def _refused(self, write: Write, error: str, now: float) -> None:
+    def _record_refusal(self, write: Write, error: str, now: float) -> None:
         """Record that the API server rejected a write. Report it on the second rejection for one resourceVersion.
 
         A single rejection can be harmless: a patch may refer to an endpoint that has since left its EndpointSlice. The
@@ -345,12 +347,15 @@ class ReporterCore:
         for report in list(self._reports.values()):
             self._follow(report, now)
         for node in sorted(self._removed.keys() - self.view.marked.keys() - self._removing.keys()):
-            self._news.append(Unmarked(node, self._removed.pop(node)))
+            restored = self._removed.pop(node)
+            self._news.append(Unmarked(node, restored))
         if not self.detector.busy:
             self._throttle.clear(now)
             self._refused_once.clear()
             self._planned.clear()
-        new, gone = self.obstacles.update(list(self._find_obstacles(now)), now)
+        lasting = self._faults.expire_and_list(now)
+        self._survey_if_due(now)
+        new, gone = self.obstacles.update(list(self._find_obstacles(lasting)), now)
         self._news += [*new, *map(ObstacleGone, gone)]
         self._due = min(self.detector.next_deadline(), now + (FAST_S if self.detector.busy else IDLE_S))
         if (current_from := max(self._current_from.values())) > now:
@@ -376,11 +381,11 @@ class ReporterCore:
         due = (name for name in namespaces if now >= self._planned.get(name, now))
         for namespace in self._throttle.by_priority(due, now):
             steps = self.view.steps
-            wanted = self._wanted(namespace, now)
+            wanted = self._plan_writes(namespace, now)
             write = next((candidate for candidate in wanted if self._throttle.allows(candidate, now)), None)
-            self._throttle.planned(namespace, self.view.steps - steps, now)
+            self._throttle.charge_planning(namespace, self.view.steps - steps, now)
             if write is not None:
-                self._throttle.sent(write, now)
+                self._throttle.record_sent(write, now)
                 if write.is_removal:
                     self._removing[write.node] += 1
                 return write
@@ -479,11 +484,13 @@ class ReporterCore:
             report.ended_at = now
             self._news.append(Ended(node, ending))
 
-    def _wanted(self, namespace: str, now: float) -> Iterator[Write]:
+    def _plan_writes(self, namespace: str, now: float) -> Iterator[Write]:
+        """Yield the writes that a namespace needs, the most urgent first. The work is added to `ClusterView.steps`."""
         for node in sorted(self._detected.dead):
             report = self._reports[node]
             node_since = self.view.ready_since(node)
             pods = self._shuffled(node, namespace)
+            self.view.steps += len(pods)
             if pods and report.overruled_at is None and node_since is not None:
                 pods = [pod for pod in self._covered(node, pods) if report.may_mark(pod.metadata.uid, now)]
                 if node in self._detected.in_grace:
@@ -497,7 +504,9 @@ class ReporterCore:
                 yield from planner.for_dead(self.view, pods, mark, selection, two_nodes=two_nodes)
         for node, boot in self._detected.returned.items():
             if (node, namespace) not in self._detected.too_new:
-                yield from planner.for_returned(self.view, self._shuffled(node, namespace), boot)
+                pods = self._shuffled(node, namespace)
+                self.view.steps += len(pods)
+                yield from planner.for_returned(self.view, pods, boot)
 
     def _covered(self, node: str, pods: list[Pod]) -> list[Pod]:
         """Return those of a dead node's `pods` whose failure the reporter's TCP probes can confirm.
@@ -512,24 +521,26 @@ class ReporterCore:
     def _shuffled(self, node: str, namespace: str) -> list[Pod]:
         """Return a node's Pods in one namespace, shuffled so that two replicas rarely patch the same Pod at once."""
         pods = self.view.pods_on(node).get(namespace, {}).values()
-        self.view.steps += len(pods)
         return sorted(pods, key=lambda pod: zlib.crc32(pod.metadata.uid.encode()) * (self._order | 1) % 2**32)
 
-    def _find_obstacles(self, now: float) -> Iterator[ObstacleStatus]:
+    def _survey_if_due(self, now: float) -> None:
+        """Rerun the failure detector's self-checks, unless their results are younger than SURVEY_S."""
+        if self._started and now - self._surveyed[0] >= SURVEY_S:
+            self._surveyed = now, list(obstacles.of_detector(self.detector, now))
+
+    def _find_obstacles(self, lasting: Iterable[ObstacleStatus]) -> Iterator[ObstacleStatus]:
+        """Yield the self-checks that fail now. `lasting` are the faults of API writes."""
         if self.api_error:
             yield ObstacleStatus(Obstacle.API, self.api_error)
         elif self._started and (closed := [kind for kind in URGENT if self._current_from[kind] == math.inf]):
             yield ObstacleStatus(Obstacle.API, f"it has no open watch of {' and '.join(closed)}")
         if self._policy_fault:
             yield ObstacleStatus(Obstacle.POLICY, self._policy_fault)
-        lasting = self._faults.expire_and_list(now)
         faults = {fault.code: fault for fault in lasting}
         unpublished = faults.pop(Obstacle.CANNOT_PUBLISH, None)
         yield from faults.values()
         if not self._started:
             return
-        if now - self._surveyed[0] >= SURVEY_S:
-            self._surveyed = now, list(obstacles.of_detector(self.detector, now))
         yield from self._surveyed[1]
         fault = self._publisher.fault() or (unpublished.message if unpublished else "")
         if fault and self.confined and self.detector.speakers.any_resets():

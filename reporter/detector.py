@@ -203,15 +203,13 @@ class Detector:
             for node in sorted({*suspected, *reported})
             if node in addresses and node not in down
         }
-        routine = self.probes.routine({*down, *self._suspects}, now)
-        self.requests += [
-            *routine,
-            *self.speakers.ask((probe.node for probe in routine if not probe.pod), now),
-        ]
+        routine = self.probes.take_routine_probes({*down, *self._suspects}, now)
+        self.requests += routine
+        self.requests += self.speakers.take_asks((probe.node for probe in routine if not probe.pod), now)
         self.requests += self.probes.take_control_probe(self._own_node, now)
-        dead = frozenset(
-            node for node, suspect in self._suspects.items() if self._is_dead(node, suspect, now)
-        )
+        for node, suspect in self._suspects.items():
+            self._weigh_evidence(node, suspect, now)
+        dead = frozenset(node for node, suspect in self._suspects.items() if self._is_dead(node, suspect))
         returned = {
             node: boot
             for node in reported
@@ -225,7 +223,7 @@ class Detector:
         )
         for node, suspect in self._suspects.items():
             if now >= suspect.next_round:
-                self._round(node, suspect, now, reported=node in reported)
+                self._start_round(node, suspect, now, reported=node in reported)
         in_grace = frozenset(
             node for node in dead if self._suspects[node].silent_s(now) < self.speakers.grace_s()
         )
@@ -244,7 +242,8 @@ class Detector:
         others = (node for node in self._addresses if node != self._own_node)
         return sorted(node for node in others if self._view.ready_since(node) is not None)
 
-    def _round(self, node: str, suspect: _Suspect, now: float, *, reported: bool) -> None:
+    def _start_round(self, node: str, suspect: _Suspect, now: float, *, reported: bool) -> None:
+        """Queue one round of probes and speaker requests about a suspected node, and schedule the next."""
         silent_since = suspect.silent_since
         first = suspect.round_at == -math.inf
         began = now if silent_since is None else silent_since
@@ -253,7 +252,7 @@ class Detector:
         suspect.next_round = now + (FAST_S if now - began < PROMPT_S else SLOW_S)
         if suspect.may_confirm(now):
             suspect.confirming_since = now
-        self.requests += self.probes.of_suspect(node)
+        self.requests += self.probes.take_suspect_probes(node)
         asked = [name for name in self.speakers.followed if name != node]
         if reported and self.probes.heard(node) >= max(suspect.return_after, now - FRESH_S):
             asked.append(node)
@@ -264,7 +263,7 @@ class Detector:
         if (first or overdue) and self._reconnected < began:
             self._reconnected = now
             self.requests.append(Reconnect())
-        self.requests += self.speakers.ask(asked, now)
+        self.requests += self.speakers.take_asks(asked, now)
 
     def _call_all(self, since: float, now: float) -> None:
         """Test whether the reporter reaches a majority of the nodes, by probing those without a recent reply.
@@ -286,23 +285,33 @@ class Detector:
         nodes = len(self._addresses)
         return 2 * heard > nodes or (heard, nodes) == (1, 2)
 
-    def _is_dead(self, node: str, suspect: _Suspect, now: float) -> bool:
-        silent_since = suspect.silent_since
-        if (
-            silent_since is None
-            or not self.probes.has_answered(node)
-            or not self.speakers.call_dead(node, max(silent_since, now - FRESH_S))
-            or not self._hears_majority(max(silent_since, now - HEARD_S))
-        ):
+    def _weigh_evidence(self, node: str, suspect: _Suspect, now: float) -> None:
+        """Record since when the evidence supports a node's death, and when the node was last found dead."""
+        if not self._evidence_supports_death(node, suspect, now):
             suspect.supported_since = None
-            return False
-        if suspect.supported_since is None:
+        elif suspect.supported_since is None:
             suspect.supported_since = now
             suspect.confirming_since = None
-        if suspect.confirming_since is None or not self.speakers.call_dead(node, suspect.confirming_since):
-            return False
-        suspect.return_after = now
-        return True
+        if self._is_dead(node, suspect):
+            suspect.return_after = now
+
+    def _evidence_supports_death(self, node: str, suspect: _Suspect, now: float) -> bool:
+        """Whether all conditions for declaring the node dead hold, apart from the final probes."""
+        silent_since = suspect.silent_since
+        return (
+            silent_since is not None
+            and self.probes.has_answered(node)
+            and self.speakers.call_dead(node, max(silent_since, now - FRESH_S))
+            and self._hears_majority(max(silent_since, now - HEARD_S))
+        )
+
+    def _is_dead(self, node: str, suspect: _Suspect) -> bool:
+        """Whether the weighed evidence supports a node's death, and the speakers agree after the final probes."""
+        return (
+            suspect.supported_since is not None
+            and suspect.confirming_since is not None
+            and self.speakers.call_dead(node, suspect.confirming_since)
+        )
 
     def _boot(self, node: str, now: float, after: float = -math.inf) -> str | None:
         """Return a node's boot ID if evidence from the time `after` on shows that it has returned, else None."""

@@ -165,7 +165,7 @@ class Reporter:
 
     async def _loop(self, urgent: Connections, events: EventRecorder) -> None:
         core = self.core
-        prober = network.Prober(self._answered)
+        prober = network.Prober(self._receive_answer)
         try:
             async with network.speaker_client() as http, anyio.create_task_group() as asks:
                 while True:
@@ -189,7 +189,7 @@ class Reporter:
         finally:
             prober.close()
 
-    def _answered(self, probe: Probe, answer: Answer) -> None:
+    def _receive_answer(self, probe: Probe, answer: Answer) -> None:
         self.core.receive_answer(probe, time.monotonic(), answer)
         self._input.set()
 
@@ -211,7 +211,8 @@ class Reporter:
         answered = True
         while answered:
             now = time.monotonic()
-            if (write := take(now)) is None:
+            write = take(now)
+            if write is None:
                 await self._turned.wait()
                 continue
             try:
@@ -284,8 +285,8 @@ class Reporter:
                 field_selector=selectors.get("fields", ""),
                 rng=self._rng,
                 backoff=Backoff(self._rng, cap_s=5.0, few_clients=True),
-                on_trouble=partial(self._trouble, kind),
-                on_watching=partial(self._watching, kind) if kind in URGENT else None,
+                on_trouble=partial(self._note_trouble, kind),
+                on_watching=partial(self._set_watching, kind) if kind in URGENT else None,
             )
 
             def handle(change: Change[T]) -> None:
@@ -295,7 +296,7 @@ class Reporter:
                     case Deleted():
                         apply(None, change.obj, time.monotonic())
                     case Synced():
-                        self._listed(kind)
+                        self._mark_listed(kind)
                 if not self._unlisted:
                     self._input.set()
 
@@ -341,18 +342,19 @@ class Reporter:
             fields=f"metadata.name={markedpods.NAME}",
         )
 
-    def _listed(self, kind: str) -> None:
+    def _mark_listed(self, kind: str) -> None:
         if kind in self._unlisted:
             self._unlisted.remove(kind)
             if not self._unlisted:
                 self.core.start(time.monotonic())
 
-    def _watching(self, kind: str, watching: bool) -> None:
+    def _set_watching(self, kind: str, watching: bool) -> None:
         self.core.set_watching(kind, watching, time.monotonic())
         self._input.set()
 
-    def _trouble(self, kind: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
-        if line := self._troubles.note(kind, trouble, time.monotonic()):
+    def _note_trouble(self, kind: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
+        line = self._troubles.note(kind, trouble, time.monotonic())
+        if line:
             getattr(log, line.level)(line.event, **line.fields)
         errors = self._troubles.errors.items()
         self.core.api_error = min(
@@ -361,7 +363,7 @@ class Reporter:
 
     def _set_error(self, kind: str, error: str) -> None:
         """Record the current API error for `kind`, or clear it if `error` is empty."""
-        self._trouble(kind, Trouble(error, 0.0) if error else Recovered())
+        self._note_trouble(kind, Trouble(error, 0.0) if error else Recovered())
 
 
 def _reader(model: type[W], reduce: Callable[[W], T | None]) -> Callable[[msgspec.Raw], T | None]:

@@ -77,7 +77,7 @@ class Prober:
             sock.setsockopt(*TTL_OPTIONS[sock.family], PROBE_TTL)
             result = sock.connect_ex((probe.address, probe.port))
             if result == errno.EINPROGRESS:
-                loop.add_writer(sock, self._ended, sock, probe)
+                loop.add_writer(sock, self._handle_result, sock, probe)
             elif (answer := _answer(sock, result)) is not None:
                 loop.call_soon(self._on_answer, probe, answer)
 
@@ -103,7 +103,7 @@ class Prober:
             return None
         return max(self._open, key=lambda queue: 0 if queue is None else len(self._open[queue]))
 
-    def _ended(self, sock: socket.socket, probe: Probe) -> None:
+    def _handle_result(self, sock: socket.socket, probe: Probe) -> None:
         answer = _answer(sock, sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR))
         self._close(_queue(probe), sock)
         if answer is not None:

@@ -108,7 +108,7 @@ class WriteFaults:
         found[code] = _Series(before.began if before else now, now, message)
         return before is None
 
-    def succeeded(self, kind: str, namespace: str) -> None:
+    def record_success(self, kind: str, namespace: str) -> None:
         """Clear the errors for this kind and namespace after a successful write."""
         self._series.pop((kind, namespace), None)
 

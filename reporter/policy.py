@@ -30,7 +30,8 @@ async def policy_fault(client: ApiClient, namespace: str, pod: str) -> str:
     Returns "" if they do, and otherwise the problem. In a cluster without slices, only the Pod is tested. Raises
     ClusterError if the test is inconclusive.
     """
-    if fault := await _fault(client, pod_path(namespace, pod)):
+    fault = await _fault(client, pod_path(namespace, pod))
+    if fault:
         return fault
     for path, labels in _SLICES:
         page = await client.list_page(path, wire.Slice, label_selector=labels, limit=1)

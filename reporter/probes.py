@@ -112,6 +112,13 @@ class _Node:
         """Whether the node itself is known to accept a probe."""
         return self.itself in self.known and self.itself not in self.refusing
 
+    def keep_only(self, targets: Collection[Probe]) -> None:
+        """Forget the Pods that have answered before but are not among `targets`."""
+        self.known = {
+            probe: misses for probe, misses in self.known.items() if not probe.pod or probe in targets
+        }
+        self.refusing &= self.known.keys()
+
 
 class Probes:
     """The probes of all nodes that have a speaker. Times are monotonic seconds."""
@@ -168,7 +175,10 @@ class Probes:
             _has_room(rivals(entry), probe.group) if probe.pod else probe == entry.itself
         ):
             entry.known[probe] = 0
-            (entry.refusing.add if refuses else entry.refusing.discard)(probe)
+            if refuses:
+                entry.refusing.add(probe)
+            else:
+                entry.refusing.discard(probe)
         if entry.attempts and entry.accepts() and self._reaches_pods(entry):
             entry.attempts = 0
             entry.failures = 0
@@ -188,25 +198,38 @@ class Probes:
         """Whether a proxy intercepts the reporter's connections: the last probe of port 0 was accepted."""
         return now - self._intercepted_at < 1.5 * ROUTINE_S
 
-    def routine(self, but: Collection[str], now: float) -> list[Probe]:
-        """The routine probes that are due, except for the nodes in `but`."""
+    def take_routine_probes(self, but: Collection[str], now: float) -> list[Probe]:
+        """Return the routine probes that are due, except for the nodes in `but`, and schedule the next ones.
+
+        The caller must send them, because each counts as unanswered until `receive_answer` is called.
+        """
         found: list[Probe] = []
         due = [entry for name, entry in self._nodes.items() if name not in but and self._is_due(entry, now)]
         for entry in sorted(due, key=lambda candidate: candidate.probed)[:NODES_AT_ONCE]:
             entry.known = {
                 probe: misses + 1 for probe, misses in entry.known.items() if misses < FORGET_MISSES
             }
-            found += self._targets(entry, search=True)
+            targets = self._targets(entry)
+            entry.keep_only(targets)
+            found += targets
+            found += self._take_candidates(entry)
             entry.probed = now
             entry.due = now + ROUTINE_S * self._rng.uniform(0.8, 1.0)
             entry.attempts += 1
             entry.failures += all(entry.tried.values())
         return found
 
-    def of_suspect(self, node: str) -> list[Probe]:
-        """Return the probes to send now to a node that may be dead, and to some of its Pods."""
+    def take_suspect_probes(self, node: str) -> list[Probe]:
+        """Return the probes to send now to a node that may be dead, and to some of its Pods.
+
+        Unusable targets are forgotten, and any candidate Pods among the probes are recorded as tried.
+        """
         entry = self._nodes[node]
-        return self._targets(entry, search=self._accepting(entry).keys() <= {HOST})
+        found = self._targets(entry)
+        entry.keep_only(found)
+        if self._accepting(entry).keys() <= {HOST}:
+            found += self._take_candidates(entry)
+        return found
 
     def of_unheard(self, since: float, but: Collection[str]) -> list[Probe]:
         """Return a probe for each node without a reply after the time `since`, except for the nodes in `but`."""
@@ -269,17 +292,16 @@ class Probes:
         known = self._accepting(entry).keys()
         return bool(known - {HOST}) or (HOST in known and self._pods(entry.itself.node).keys() <= {HOST})
 
-    def _targets(self, entry: _Node, *, search: bool) -> list[Probe]:
-        """Return probes for the node and its responsive Pods, and with `search` also for some candidate Pods."""
-        known = [*chain.from_iterable(self._known_pods(entry).values())]
-        entry.known = {
-            probe: misses for probe, misses in entry.known.items() if not probe.pod or probe in known
-        }
-        entry.refusing &= entry.known.keys()
-        return [entry.itself, *known, *(self._search(entry, self._accepting(entry)) if search else ())]
+    def _targets(self, entry: _Node) -> list[Probe]:
+        """Return the probes for the node and its responsive Pods."""
+        return [entry.itself, *chain.from_iterable(self._known_pods(entry).values())]
 
-    def _search(self, entry: _Node, known: Mapping[str, list[Probe]]) -> list[Probe]:
-        """Choose candidate Pods to probe, round-robin by namespace, the least recently tried first."""
+    def _take_candidates(self, entry: _Node) -> list[Probe]:
+        """Choose candidate Pods to probe, and record them as tried.
+
+        They are taken round-robin by namespace, the least recently tried first.
+        """
+        known = self._accepting(entry)
         queues = [
             sorted(
                 (probe for probe in probes if probe not in entry.known),

@@ -129,7 +129,7 @@ class Publisher:
         return max(self._due, self._not_before)
 
     def take_write(self, now: float) -> Write | None:
-        """The next write, which the caller sends at once and reports to `ended`."""
+        """The next write, which the caller sends at once and reports to `record_end`."""
         stored = self._stored
         if stored is None or self.policy_fault != "" or self._under_way or now < self.next_deadline():
             return None
@@ -170,7 +170,7 @@ class Publisher:
         """Delay the next ConfigMap write after a 429 from the API server."""
         self._not_before = max(self._not_before, now + min(retry_after_s or 1.0, MAX_RETRY_AFTER_S))
 
-    def ended(self, write: Write, status: int, now: float) -> None:
+    def record_end(self, write: Write, status: int, now: float) -> None:
         """Record a ConfigMap write's final HTTP status or NO_ANSWER, and back off after an error."""
         written, _ = self._under_way or ({}, {})
         self._under_way = None

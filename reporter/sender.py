@@ -40,7 +40,8 @@ async def deliver(delivery: Delivery, first: ApiClient, connections: Connections
 
     async def repeat(client: ApiClient) -> None:
         changed.set()
-        if delivery.take_repeat(time.monotonic()):
+        wanted = delivery.take_repeat(time.monotonic())
+        if wanted:
             await attempt(client)
 
     try:
@@ -50,7 +51,8 @@ async def deliver(delivery: Delivery, first: ApiClient, connections: Connections
                 with anyio.move_on_after(delivery.next_deadline() - time.monotonic()):
                     await changed.wait()
                 changed = anyio.Event()
-                if delivery.handle_timer(time.monotonic()):
+                retry_due = delivery.handle_timer(time.monotonic())
+                if retry_due:
                     tasks.start_soon(connections.once, repeat)
             tasks.cancel_scope.cancel()
     finally:

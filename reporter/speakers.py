@@ -119,7 +119,7 @@ class Speakers:
             speaker = before.get(name) or _Speaker(address, rank)
             self._speakers[name] = speaker
             speaker.address = address
-        self._judge(self._speakers.values())
+        self._update_credibility(self._speakers.values())
         self.followed = [name for name in self.followed if name in addresses]
 
     @property
@@ -131,7 +131,10 @@ class Speakers:
         return min(FOLLOWED, max(1, len(self) - 1)) // 2 + 1
 
     def follow(self, now: float) -> list[Ask]:
-        """Choose the speakers to long-poll, avoiding failed and suspected ones, and return the polls that are due."""
+        """Choose the speakers to long-poll, avoiding failed and suspected ones, and return the polls that are due.
+
+        The caller must send them, because each counts as open from now on.
+        """
         accused = self.accused()
 
         def preference(name: str) -> tuple[bool, float, bool, int]:
@@ -164,11 +167,15 @@ class Speakers:
         """Return when the next long poll to a speaker is due."""
         return min((self._speakers[name].poll_at for name in self.followed), default=math.inf)
 
-    def ask(self, nodes: Iterable[str], now: float) -> list[Ask]:
-        """Return requests for the current member lists of these nodes' speakers, except where one is in flight."""
+    def take_asks(self, nodes: Iterable[str], now: float) -> list[Ask]:
+        """Return requests for the current member lists of these nodes' speakers, except where one is in flight.
+
+        The caller must send them, because each counts as in flight until its response arrives or OVERDUE_S passes.
+        """
         asks = []
         for name in nodes:
-            if now >= (speaker := self._speakers[name]).ask_at:
+            speaker = self._speakers[name]
+            if now >= speaker.ask_at:
                 speaker.ask_at = now + OVERDUE_S
                 asks.append(Ask(name, speaker.address, now))
         return asks
@@ -180,7 +187,7 @@ class Speakers:
         so that the caller sees no change.
         """
         if member_list.node != ask.node:
-            self.failed(ask, f"the speaker of {member_list.node[:253]!r} answers there", now)
+            self.record_failure(ask, f"the speaker of {member_list.node[:253]!r} answers there", now)
             return member_list
         if (speaker := self._speakers.get(ask.node)) is None:
             return member_list
@@ -203,11 +210,11 @@ class Speakers:
         speaker.failed_at = -math.inf
         speaker.error = ""
         speaker.resets = member_list.resets
-        self._judge([speaker])
+        self._update_credibility([speaker])
         self.any_answered = True
         return before
 
-    def failed(self, ask: Ask, error: str, now: float) -> None:
+    def record_failure(self, ask: Ask, error: str, now: float) -> None:
         """Record a failed request to a speaker, and discard its member list unless a later request has succeeded."""
         if (speaker := self._speakers.get(ask.node)) is None:
             return
@@ -230,7 +237,7 @@ class Speakers:
 
     def call_dead(self, node: str, since: float) -> bool:
         """Whether a majority of the polled speakers declares the node dead, in requests sent from `since` on."""
-        votes = sum(node in each.dead for name, each in self._opinions(since).items() if name != node)
+        votes = sum(node in opinion.dead for name, opinion in self._opinions(since).items() if name != node)
         return votes >= self.needed
 
     def call_alive(self, node: str, since: float) -> bool:
@@ -238,7 +245,7 @@ class Speakers:
 
         While the speakers disagree, both this and `call_dead` can be false.
         """
-        votes = sum(node in each.alive for name, each in self._opinions(since).items() if name != node)
+        votes = sum(node in opinion.alive for name, opinion in self._opinions(since).items() if name != node)
         return votes >= self.needed
 
     def boot(self, node: str, since: float = -math.inf) -> str | None:
@@ -250,7 +257,9 @@ class Speakers:
         """Return the last error of each polled speaker that has no current response, by node."""
         followed = {name: self._speakers[name] for name in self.followed}
         return {
-            name: each.error or "no answer yet" for name, each in followed.items() if each.member_list is None
+            name: speaker.error or "no answer yet"
+            for name, speaker in followed.items()
+            if speaker.member_list is None
         }
 
     def count_credible(self) -> int:
@@ -275,22 +284,24 @@ class Speakers:
 
     def any_resets(self) -> bool:
         """Whether some speaker is set to reset connections, and so reads the ConfigMap of marked Pods."""
-        return any(each.resets for each in self._speakers.values())
+        return any(speaker.resets for speaker in self._speakers.values())
 
     def grace_s(self) -> float:
         """Return the longest --connection-grace-period of the polled speakers."""
-        return max((each.grace_s for each in self._opinions(-math.inf).values()), default=ASSUMED_GRACE_S)
+        return max(
+            (opinion.grace_s for opinion in self._opinions(-math.inf).values()), default=ASSUMED_GRACE_S
+        )
 
     def _opinions(self, since: float) -> dict[str, MemberList]:
         followed = ((name, self._speakers[name]) for name in self.followed)
         return {
-            name: each.member_list
-            for name, each in followed
-            if each.member_list is not None and each.credible and each.as_of >= since
+            name: speaker.member_list
+            for name, speaker in followed
+            if speaker.member_list is not None and speaker.credible and speaker.as_of >= since
         }
 
-    def _judge(self, speakers: Collection[_Speaker]) -> None:
-        distinct = {each.member_list.alive for each in speakers if each.member_list is not None}
+    def _update_credibility(self, speakers: Collection[_Speaker]) -> None:
+        distinct = {speaker.member_list.alive for speaker in speakers if speaker.member_list is not None}
         majorities = {alive for alive in distinct if 2 * len(alive & self._speakers.keys()) > len(self)}
         for speaker in speakers:
             member_list = speaker.member_list

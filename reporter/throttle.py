@@ -97,7 +97,7 @@ class Throttle:
             and self._written_until.get(namespace, now) - now < BURST / WRITES_PER_S
         )
 
-    def planned(self, namespace: str, steps: int, now: float) -> None:
+    def charge_planning(self, namespace: str, steps: int, now: float) -> None:
         """Charge `steps` units of planning work to a namespace's CPU budget."""
         self._planned_until[namespace] = (
             max(self._planned_until.get(namespace, now), now) + steps / STEPS_PER_S
@@ -111,7 +111,7 @@ class Throttle:
         repeat = self._repeats.get(write.node, {}).get((write.path, write.pods, write.ready))
         return self._used.get(write.path) != write.version and (repeat is None or now >= repeat.not_before)
 
-    def sent(self, write: Write, now: float) -> None:
+    def record_sent(self, write: Write, now: float) -> None:
         """Record that a write is in flight, and charge it to the rate limits."""
         self._used[write.path] = write.version
         self._under_way[write.namespace] += 1
@@ -126,7 +126,7 @@ class Throttle:
         """Pause all writes after a 429 from the API server."""
         self._paused_until = max(self._paused_until, now + min(retry_after_s or 1.0, MAX_RETRY_AFTER_S))
 
-    def ended(self, write: Write, status: int, now: float) -> None:
+    def record_end(self, write: Write, status: int, now: float) -> None:
         """Record a write's final HTTP status or NO_ANSWER, and set the backoff before an identical write."""
         self._under_way -= Counter([write.namespace])
         if status in STALE:

@@ -76,7 +76,8 @@ class _Endpoints:
     def admit(self) -> None:
         """Index the slices that were held back by MAX_ENDPOINTS and now fit within it."""
         while self.waiting and self.size + next(reversed(self.waiting.values())).size <= MAX_ENDPOINTS:
-            self.add(self.waiting.popitem()[1])
+            _, piece = self.waiting.popitem()
+            self.add(piece)
 
 
 class ClusterView:
@@ -92,7 +93,10 @@ class ClusterView:
         self.marked: dict[str, dict[str, Pod]] = {}
         """The Pods that a reporter has marked as not ready, by node and UID."""
         self.steps = 0
-        """A counter of the work done in endpoint lookups, for CPU budgets. A step takes about a microsecond."""
+        """A counter of the work done in endpoint lookups, for CPU budgets. A step takes about a microsecond.
+
+        The lookups add to it themselves. No result of a lookup depends on it.
+        """
         self._on_node: dict[str, dict[str, dict[str, Pod]]] = {}
         self._speakers: dict[str, str] = {}
         self._publishing: set[str] = set()

@@ -81,13 +81,13 @@ def stored(*trees):
     # tests/lab/differential imports this file beside a release that lacks the module.
     from cluster.config.resources import lastvalid
 
-    data = {lastvalid.KEY: lastvalid.encoded(sources(*trees).reading().valid)}
+    data = {lastvalid.KEY: lastvalid.encoded(sources(*trees).update_reading().valid)}
     metadata = {"name": lastvalid.NAME, "namespace": NAMESPACE}
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
 
 
 def config(*trees):
-    verdict = sources(*trees).verdict()
+    verdict = sources(*trees).validate_resources()
     assert not verdict.errors
     return verdict.found
 

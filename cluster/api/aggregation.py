@@ -187,17 +187,20 @@ class EventQueue:
         if (waiting := share.pending.get(key)) is not None:
             waiting.count += 1
             waiting.last = wall
-        elif len(share.pending) >= self._most or not _admits(share, key[:4], now):
-            self._drop(ref, 1)
-            return False
-        else:
+            return True
+        admitted = False
+        if len(share.pending) < self._most:
+            admitted = _try_take_token(share, key[:4], now)
+        if admitted:
             share.pending[key] = _Pending(ref, event_type, reason, message, wall, wall, 1)
-        return True
+        else:
+            self._drop(ref, 1)
+        return admitted
 
     def take(self, now: float) -> Create | Patch | None:
         """Return the next request to send, or None if the queue is empty or rate-limited.
 
-        The Event stays queued until `done` or `refused` is called. After `failed`, it is returned again later.
+        The Event stays queued until `record_success` or `record_refusal` is called. After `record_failure`, it is returned again later.
         """
         if not len(self) or (full_at := _OF_ALL.taken(self._full_at, now)) is None:
             return None
@@ -224,7 +227,7 @@ class EventQueue:
         """Return the seconds to wait after `take` has returned None because of the rate limit."""
         return _OF_ALL.wait_s(self._full_at, now)
 
-    def done(self, post: Create | Patch, now: float) -> None:
+    def record_success(self, post: Create | Patch, now: float) -> None:
         """Dequeue an Event that the API server has stored, and remember its name so that repeats can patch it."""
         share = self._share(post.key)
         known = share.known
@@ -242,11 +245,11 @@ class EventQueue:
         while len(known) > MAX_KNOWN or (len(known) > 1 and now - _oldest(known).since >= KNOWN_FOR_S):
             known.popitem(last=False)
 
-    def failed(self, post: Create | Patch) -> None:
+    def record_failure(self, post: Create | Patch) -> None:
         """Move an Event to the back of its queue after a transient failure to post it."""
         self._share(post.key).pending.move_to_end(post.key)
 
-    def refused(self, post: Create | Patch, *, gone: bool = False) -> None:
+    def record_refusal(self, post: Create | Patch, *, gone: bool = False) -> None:
         """Handle a request that the server has rejected permanently: drop a Create, and retry a Patch as a Create.
 
         `gone` means that the Event's namespace was deleted. That loss is expected, so it is not added to `dropped`.
@@ -304,7 +307,7 @@ def _settle(share: _Share, key: Key, posted: int) -> None:
         share.pending[key] = waiting
 
 
-def _admits(share: _Share, key: tuple[str, str, str, str], now: float) -> bool:
+def _try_take_token(share: _Share, key: tuple[str, str, str, str], now: float) -> bool:
     """Take a token from an object's bucket, and return whether there was one."""
     objects = share.objects
     while key not in objects and (len(objects) >= MAX_KNOWN or (objects and _oldest(objects) <= now)):

@@ -211,8 +211,10 @@ class ApiClient:
                     raise
                 limit = max(1, limit // 8)
         steps = decode_in_batches(data, read or msgspec.json.Decoder(item).decode, path)
-        while (page := next(steps)) is None:
+        page = next(steps)
+        while page is None:
             await anyio.lowlevel.checkpoint()
+            page = next(steps)
         return page
 
     async def list(
@@ -356,7 +358,7 @@ class ApiClient:
             sent_at = time.monotonic()
             async with self._send(method, path, params, body, headers, streaming) as response:
                 if response.is_success:
-                    self._throttle.answered()
+                    self._throttle.speed_up()
                     yield response
                     return
                 renewed = False
@@ -365,7 +367,7 @@ class ApiClient:
                 if not renewed:
                     error = await _api_error(response)
                     if error.status == 429:
-                        self._throttle.refused(sent_at, time.monotonic(), error.wait_s)
+                        self._throttle.slow_down(sent_at, time.monotonic(), error.wait_s)
                     raise error
 
     @contextlib.asynccontextmanager

@@ -56,7 +56,10 @@ class Corrections:
         self._trial = None
 
     def select(self, wrong: Collection[str], now: float) -> list[str]:
-        """Given the keys of all objects that are wrong now, return those that the caller must correct."""
+        """Given the keys of all objects that are wrong now, return those that the caller must correct.
+
+        They are recorded as corrected, which advances the backoff.
+        """
         if self._trial in wrong:
             self._trial = None
         elif self._trial is not None and now - self._corrected[self._trial].at >= SETTLED_S:

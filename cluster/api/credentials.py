@@ -59,7 +59,7 @@ class TokenFile:
         self._token: str | None = otherwise
 
     def current(self) -> str:
-        """The token in the file. Raises CredentialsError when none could ever be read."""
+        """The token in the file, cached until that changes. Raises CredentialsError when none could ever be read."""
         try:
             seen = stamp(self._path)
             if seen != self._stamp:

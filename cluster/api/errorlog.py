@@ -34,9 +34,12 @@ class ErrorLogFilter:
     is_new = admit
     """The released name of `admit`."""
 
-    def over(self, kind: str) -> None:
+    def forget(self, kind: str) -> None:
         """Record that the outage has ended for this kind of object, so that its next error is logged."""
         self._logged.pop(kind, None)
+
+    over = forget
+    """The released name of `forget`."""
 
 
 class Line(NamedTuple):
@@ -57,10 +60,9 @@ class ApiTroubles:
     def note(self, kind: str, news: Trouble | Recovered | ObjectSkipped, now: float) -> Line | None:
         """Record a failure, recovery or skipped object, and return what to log. `now` is monotonic seconds."""
         if isinstance(news, Recovered):
-            self._filter.over(kind)
-            return (
-                None if self.errors.pop(kind, None) is None else Line("info", "apiRecovered", {"kind": kind})
-            )
+            self._filter.forget(kind)
+            error = self.errors.pop(kind, None)
+            return None if error is None else Line("info", "apiRecovered", {"kind": kind})
         fields = {"kind": kind, "error": news.error}
         if isinstance(news, ObjectSkipped):
             return Line("warning", "objectSkipped", fields)

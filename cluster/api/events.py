@@ -124,19 +124,19 @@ class EventRecorder:
             if isinstance(post, Create) and isinstance(error, ApiError) and error.conflict:
                 # The Event's name is random, so a conflict means that an earlier attempt succeeded and its response was
                 # lost.
-                self._posted(post)
+                self._record_posted(post)
                 return
             self.last_error = str(error)
             if isinstance(error, ApiError) and not error.transient and error.status != 401:
-                self._queue.refused(post, gone=error.not_found or "being terminated" in error.message)
+                self._queue.record_refusal(post, gone=error.not_found or "being terminated" in error.message)
             else:
-                self._queue.failed(post)
+                self._queue.record_failure(post)
                 await anyio.sleep(self._backoff.next_delay(error.wait_s))
         else:
-            self._posted(post)
+            self._record_posted(post)
 
-    def _posted(self, post: Create | Patch) -> None:
+    def _record_posted(self, post: Create | Patch) -> None:
         self.last_error = None
         self.posted += 1
         self._backoff.reset()
-        self._queue.done(post, time.monotonic())
+        self._queue.record_success(post, time.monotonic())

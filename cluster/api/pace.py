@@ -51,14 +51,14 @@ class RequestThrottle:
         self._next = at + self._apart_s
         return at - now
 
-    def refused(self, sent_at: float, now: float, retry_after_s: float) -> None:
+    def slow_down(self, sent_at: float, now: float, retry_after_s: float) -> None:
         """Double the request interval after a 429. Requests that were in flight together double it only once."""
         if sent_at >= self._slowed_at:
             self._apart_s = min(LONGEST_S, max(FIRST_S, 2 * self._apart_s))
             self._slowed_at = now
         self._next = max(self._next, now + min(retry_after_s, MAX_RETRY_AFTER_S))
 
-    def answered(self) -> None:
+    def speed_up(self) -> None:
         """Shorten the request interval after a successful response."""
         self._apart_s *= _CLOSER
         if self._apart_s < FIRST_S / 2:

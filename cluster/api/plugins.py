@@ -42,7 +42,8 @@ class PluginToken:
     def refresh(self) -> bool:
         """Run the plugin again (it may start a program: call this in a thread)."""
         before = self._token
-        self._token = _token_of(self._load()) or before
+        loaded = self._load()
+        self._token = _token_of(loaded) or before
         return self._token != before
 
 

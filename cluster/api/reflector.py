@@ -209,7 +209,7 @@ class Reflector(Generic[T]):
                 read=_hold_nothing if request.version_only else self._read,
             )
         except ClusterError as error:
-            self._failed(error)
+            self._handle_failure(error)
         else:
             if self._before_relist and self._synced and not (request.version_only or page.continue_token):
                 await self._before_relist()
@@ -223,7 +223,7 @@ class Reflector(Generic[T]):
                 self._on_watching(True)
                 await self._pump(chunks)
         except ClusterError as error:
-            self._failed(error)
+            self._handle_failure(error)
         finally:
             self._on_watching(False)
 
@@ -246,7 +246,7 @@ class Reflector(Generic[T]):
                 self._core.watch_ended(time.monotonic())
                 return
 
-    def _failed(self, error: ClusterError) -> None:
+    def _handle_failure(self, error: ClusterError) -> None:
         if self._selectors_optional and error.status in _SELECTOR_REFUSED and any(self._selectors.values()):
             self._selectors = dict.fromkeys(self._selectors, "")
             self._core.resume(time.monotonic())

@@ -66,8 +66,12 @@ class ClientTls:
         self._context = self._make_context()
 
     def contexts(self) -> tuple[ssl.SSLContext, ...]:
-        """Return the TLS contexts to try in order, until one accepts the server's certificate."""
-        if self._reload():
+        """Return the TLS contexts to try in order, until one accepts the server's certificate.
+
+        They are cached until a CA, certificate or key file changes.
+        """
+        changed = self._reload()
+        if changed:
             with suppress(CredentialsError):
                 self._context = self._make_context()
                 self._vouched = None
@@ -76,7 +80,8 @@ class ClientTls:
     def vouch(self, shown: bytes, now: datetime) -> ssl.SSLContext | None:
         """Return a context that trusts the rejected server certificate `shown` (DER), if a configured CA signed it.
 
-        OpenSSL still verifies the certificate's dates, its purpose and the server's name.
+        OpenSSL still verifies the certificate's dates, its purpose and the server's name. From then on, `contexts`
+        includes this context.
         """
         from cluster.api.issuers import signed  # Imported late, because daemons rarely need it.
 

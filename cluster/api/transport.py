@@ -39,13 +39,14 @@ class Transport(httpx2.AsyncBaseTransport):
         self._kept_idle = kept_idle
         # For plain HTTP, pass an empty TLS context. Otherwise httpx2 would load all of the system's CAs.
         self._tls = access.tls or client_context()
-        self._pools = {context: self._pool(context) for context in self._contexts()}
+        contexts = self._reload_contexts()
+        self._pools = {context: self._pool(context) for context in contexts}
         self._retired: list[httpx2.AsyncHTTPTransport] = []
 
     @override
     async def handle_async_request(self, request: httpx2.Request) -> httpx2.Response:
         """Send a request, and return the response as soon as its headers have arrived."""
-        contexts = self._contexts()
+        contexts = self._reload_contexts()
         await self._retire(contexts)
         refused: httpx2.ConnectError | None = None
         for context in contexts:
@@ -56,7 +57,7 @@ class Transport(httpx2.AsyncBaseTransport):
                     raise
                 refused = error
         assert refused is not None, "there is a context, and it gave an answer or an error"
-        vouched = await self._vouched(request)
+        vouched = await self._vouch_for_server(request)
         if vouched is None:
             raise refused
         return await self._send(request, vouched)
@@ -72,8 +73,10 @@ class Transport(httpx2.AsyncBaseTransport):
         request.extensions = {**request.extensions, "trace": _Handshake().trace}
         return await self._pools[context].handle_async_request(request)
 
-    def _contexts(self) -> tuple[ssl.SSLContext, ...]:
-        return self._tls.contexts() if isinstance(self._tls, ClientTls) else (self._tls,)
+    def _reload_contexts(self) -> tuple[ssl.SSLContext, ...]:
+        if isinstance(self._tls, ClientTls):
+            return self._tls.contexts()
+        return (self._tls,)
 
     async def _retire(self, contexts: tuple[ssl.SSLContext, ...]) -> None:
         """Stop using the connection pools whose TLS context is not among the current `contexts`.
@@ -87,7 +90,7 @@ class Transport(httpx2.AsyncBaseTransport):
             for context in old:
                 self._retired.append(self._pools.pop(context))
 
-    async def _vouched(self, request: httpx2.Request) -> ssl.SSLContext | None:
+    async def _vouch_for_server(self, request: httpx2.Request) -> ssl.SSLContext | None:
         """Fetch the server's rejected certificate, and return a context that trusts it if a configured CA signed it."""
         tls = self._tls
         if not isinstance(tls, ClientTls):

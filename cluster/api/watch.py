@@ -351,7 +351,7 @@ class ListWatch(Generic[T]):
         self._awaits_server = False
         self._outages.handle(Event.WATCH_OPENED, now)
         self._be_patient(now)
-        self._recovered()
+        self._report_recovery()
 
     def receive_data(self, data: bytes, now: float) -> None:
         """Process a chunk of the watch stream. Each line is one event, and may span several chunks."""
@@ -368,7 +368,7 @@ class ListWatch(Generic[T]):
                 return
         self._buffer += rest
         if len(self._buffer) > MAX_LINE_BYTES:
-            self._garbage(f"an event of more than {MAX_LINE_BYTES} bytes", now)
+            self._handle_garbage(f"an event of more than {MAX_LINE_BYTES} bytes", now)
 
     def watch_ended(self, now: float) -> None:
         """Reopen a watch that the server has closed cleanly: at once after its timeout, and otherwise with backoff."""
@@ -411,7 +411,7 @@ class ListWatch(Generic[T]):
             return
         refused = isinstance(error, ApiError) and not error.transient
         if refused and self._state in {_State.COMPARING, _State.OPENING}:
-            self._failed_at_version(now)
+            self._count_failure_at_version(now)
         if self._state is _State.LISTING:
             self._page_failures += 1
             if self._page_failures == PAGE_TRIES or refused:
@@ -535,11 +535,11 @@ class ListWatch(Generic[T]):
                 self._receive_error(decoded(event.object, Status, "watch error"), now)
                 return
         except BadResponseError as error:
-            self._garbage(str(error), now)
+            self._handle_garbage(str(error), now)
             return
         metadata = metadata_of(event.object)
         if metadata is None or not metadata.resource_version:
-            self._garbage(f"a {one_line(event.type)!r} event without metadata.resourceVersion", now)
+            self._handle_garbage(f"a {one_line(event.type)!r} event without metadata.resourceVersion", now)
             return
         self._heard = True
         self._bookmarked = self._bookmarked or event.type == "BOOKMARK"
@@ -553,7 +553,8 @@ class ListWatch(Generic[T]):
             part.changed.add(metadata.key)
         match event.type:
             case "ADDED" | "MODIFIED":
-                if isinstance(found := read_or_skip(self._read, event.object), Skipped):
+                found = read_or_skip(self._read, event.object)
+                if isinstance(found, Skipped):
                     self._outputs.append(ObjectSkipped(found.error))
                 elif found is None:
                     self._delete(metadata.key)
@@ -573,16 +574,16 @@ class ListWatch(Generic[T]):
         if status.code == 410 or status.reason in {"Expired", "Gone"}:
             self._relist(error, now)
         else:
-            self._failed_at_version(now)
+            self._count_failure_at_version(now)
             self._retry(error, now)
 
-    def _garbage(self, what: str, now: float) -> None:
+    def _handle_garbage(self, what: str, now: float) -> None:
         """Close the watch after a malformed event, and schedule a retry."""
         self._close()
-        self._failed_at_version(now)
+        self._count_failure_at_version(now)
         self._retry(f"watch: {what}", now)
 
-    def _failed_at_version(self, now: float) -> None:
+    def _count_failure_at_version(self, now: float) -> None:
         """Record a failed request at the current resourceVersion. A second one at the same version forces a list."""
         if self._stuck_at == self._version:
             self._outages.handle(Event.VERSION_REJECTED, now)
@@ -626,7 +627,7 @@ class ListWatch(Generic[T]):
         self._expired = False
         self._stuck_at = None
 
-    def _recovered(self) -> None:
+    def _report_recovery(self) -> None:
         if self._last_error is not None:
             self._last_error = None
             self._outputs.append(Recovered())

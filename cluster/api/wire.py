@@ -166,7 +166,8 @@ def decode_in_batches(data: bytes, read: Read[T], what: str) -> Iterator[Page[T]
         if since_yield > _BYTES_PER_ITERATION:
             since_yield = len(raw)
             yield None
-        if isinstance(found := read_or_skip(read, raw), Skipped):
+        found = read_or_skip(read, raw)
+        if isinstance(found, Skipped):
             skipped.append(found)
         elif found is not None:
             items.append(found)

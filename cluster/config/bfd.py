@@ -26,14 +26,14 @@ _BOUNDS: Final = {
 
 def profiles_of(raw: Iterable[RawBfdProfile], remarks: list[str]) -> dict[str, BfdProfile]:
     """Return the BFD profiles by name. Appends a warning to `remarks` for each clamped or ineffective value."""
-    return {
-        str(profile.name or ""): _profile(profile, f"bfd-profiles[{number}]", remarks)
-        for number, profile in enumerate(raw)
-    }
+    profiles = {}
+    for number, profile in enumerate(raw):
+        profiles[str(profile.name or "")] = _read_profile(profile, f"bfd-profiles[{number}]", remarks)
+    return profiles
 
 
-def _profile(raw: RawBfdProfile, path: str, remarks: list[str]) -> BfdProfile:
-    def number(field: str, default: int) -> int:
+def _read_profile(raw: RawBfdProfile, path: str, remarks: list[str]) -> BfdProfile:
+    def clamp(field: str, default: int) -> int:
         value = getattr(raw, field.replace("-", "_"))
         if value is None:
             return default
@@ -47,11 +47,11 @@ def _profile(raw: RawBfdProfile, path: str, remarks: list[str]) -> BfdProfile:
         remarks.append(f"{path}.echo-mode: {NO_ECHO_FUNCTION}")
     standard = BfdProfile()
     return BfdProfile(
-        receive_interval_ms=number("receive-interval", standard.receive_interval_ms),
-        transmit_interval_ms=number("transmit-interval", standard.transmit_interval_ms),
-        detect_multiplier=number("detect-multiplier", standard.detect_multiplier),
-        echo_interval_ms=number("echo-interval", standard.echo_interval_ms),
+        receive_interval_ms=clamp("receive-interval", standard.receive_interval_ms),
+        transmit_interval_ms=clamp("transmit-interval", standard.transmit_interval_ms),
+        detect_multiplier=clamp("detect-multiplier", standard.detect_multiplier),
+        echo_interval_ms=clamp("echo-interval", standard.echo_interval_ms),
         echo_mode=bool(raw.echo_mode),
         passive_mode=bool(raw.passive_mode),
-        minimum_ttl=number("minimum-ttl", standard.minimum_ttl),
+        minimum_ttl=clamp("minimum-ttl", standard.minimum_ttl),
     )

@@ -92,7 +92,11 @@ def parse_config(text: str) -> Config:
         raise ConfigError(f"could not parse config: {error}") from None
     remarks: list[str] = []
     profiles = profiles_of(file.bfd_profiles or (), remarks)
-    peers = tuple(peer_of(peer, index, profiles, remarks) for index, peer in enumerate(file.peers or ()))
+    parsed_peers = []
+    for index, raw_peer in enumerate(file.peers or ()):
+        peer = peer_of(raw_peer, index, profiles, remarks)
+        parsed_peers.append(peer)
+    peers = tuple(parsed_peers)
     communities: dict[str, int] = {}
     for name, value in (file.bgp_communities or {}).items():
         named = shown(name)

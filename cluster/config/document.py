@@ -44,7 +44,7 @@ def load_document(text: str, named: Callable[[str], str] = shown) -> Tree:
     if len(text) > MAX_TEXT_BYTES or len(text.encode("utf-8", "replace")) > MAX_TEXT_BYTES:
         raise ConfigError(f"is larger than {MAX_TEXT_BYTES} bytes")
     try:
-        return _Builder(text, named).document()
+        return _Builder(text, named).read_document()
     except (yaml.YAMLError, UnicodeError) as error:
         line, problem = yaml_problem(error, text)
         raise ConfigError(f"line {line}: {problem}" if line else problem) from None
@@ -56,23 +56,23 @@ class _Builder:
         self._events = bounded(yaml.parse(text, Loader=_LOADER), max_depth=MAX_DEPTH, max_values=MAX_NODES)
         self._anchors: dict[str, Tree] = {}
 
-    def document(self) -> Tree:
+    def read_document(self) -> Tree:
         roots: list[Tree] = []
         start: yaml.Event | None = None
         for event in self._events:
             if isinstance(event, yaml.DocumentStartEvent):
                 start = event
             elif isinstance(event, yaml.NodeEvent):
-                roots.append(self._node(event, path=""))
+                roots.append(self._read_node(event, path=""))
                 # A trailing `---` starts an empty document, which is allowed.
                 if len(roots) > 1 and roots[-1] is not None:
                     raise _error(start or event, "holds a second document, must hold one")
         return roots[0] if roots else None
 
-    def _node(self, event: yaml.Event, path: str) -> Tree:
+    def _read_node(self, event: yaml.Event, path: str) -> Tree:
         if isinstance(event, yaml.AliasEvent):
             return self._aliased(event)
-        tree = self._value(event, path)
+        tree = self._read_value(event, path)
         if isinstance(event, yaml.NodeEvent) and event.anchor is not None:
             self._anchors[event.anchor] = tree
         return tree
@@ -83,29 +83,35 @@ class _Builder:
             raise _error(event, NEEDS_QUOTES["*"])
         return self._anchors[name]
 
-    def _value(self, event: yaml.Event, path: str) -> Tree:
+    def _read_value(self, event: yaml.Event, path: str) -> Tree:
         assert isinstance(event, yaml.ScalarEvent | yaml.CollectionStartEvent)
         if event.tag is not None and event.tag not in _TAGS and event.tag != "!":
             raise _error(event, NEEDS_QUOTES["!"])
         if isinstance(event, yaml.SequenceStartEvent):
             items: list[Tree] = []
-            while not isinstance(part := self._next(), yaml.SequenceEndEvent):
-                items.append(self._node(part, f"{path}[{len(items)}]"))
+            while True:
+                part = self._take_event()
+                if isinstance(part, yaml.SequenceEndEvent):
+                    break
+                items.append(self._read_node(part, f"{path}[{len(items)}]"))
             return items
         if isinstance(event, yaml.MappingStartEvent):
-            return self._mapping(path)
+            return self._read_mapping(path)
         if not isinstance(event, yaml.ScalarEvent):
             raise _error(event, "must be a value")
         plain = bool(event.implicit[0]) and event.tag is None
         return None if plain and event.value in _NULLS else Scalar(event.value, plain)
 
-    def _mapping(self, path: str) -> Tree:
+    def _read_mapping(self, path: str) -> Tree:
         fields: dict[str, Tree] = {}
         merged: dict[str, Tree] = {}
-        while not isinstance(start := self._next(), yaml.MappingEndEvent):
-            key = self._key(start)
+        while True:
+            start = self._take_event()
+            if isinstance(start, yaml.MappingEndEvent):
+                break
+            key = self._read_key(start)
             where = f"{path}.{key}" if path else key
-            value = self._node(self._next(), where)
+            value = self._read_node(self._take_event(), where)
             if key == "<<":
                 for source in value if isinstance(value, list) else [value]:
                     if not isinstance(source, dict):
@@ -118,7 +124,7 @@ class _Builder:
                 fields[key] = value
         return {**merged, **fields}
 
-    def _key(self, event: yaml.Event) -> str:
+    def _read_key(self, event: yaml.Event) -> str:
         if not isinstance(event, yaml.ScalarEvent):
             raise _error(event, f"{PLAIN_KEY} (a template that was not filled in?)")
         if len(event.value) > MAX_KEY:
@@ -127,7 +133,7 @@ class _Builder:
             self._anchors[event.anchor] = Scalar(event.value, plain=bool(event.implicit[0]))
         return event.value
 
-    def _next(self) -> yaml.Event:
+    def _take_event(self) -> yaml.Event:
         return next(self._events)
 
 

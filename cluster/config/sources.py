@@ -62,9 +62,9 @@ class Reading:
 class Sources:
     """Selects the ConfigMap or the `metallb.io` resources as the configuration, by the addresses that Services have.
 
-    Each `set_*` method returns whether the result of `reading` may have changed. A Service's addresses are looked up
-    in both sources' pools when it changes, if both sources exist. Services of a class other than `lb_class` are
-    ignored, because another load balancer assigned their addresses.
+    Each `set_*` method returns whether the result of `update_reading` may have changed. A Service's addresses are
+    looked up in both sources' pools when it changes, if both sources exist. Services of a class other than `lb_class`
+    are ignored, because another load balancer assigned their addresses.
     """
 
     def __init__(self, lb_class: str = "") -> None:
@@ -165,12 +165,12 @@ class Sources:
         if self._all_pools is None:
             return self.barred and known is not None and _from_other_pool(known, self._last_good)
         before = [bool(keys) for keys in self._needed.values()]
-        self._count(key, self._all_pools)
+        self._reindex_service(key, self._all_pools)
         return before != [bool(keys) for keys in self._needed.values()]
 
     @property
     def both(self) -> bool:
-        """Whether both a ConfigMap configuration and IPAddressPools exist, so that `source` must choose one."""
+        """Whether both a ConfigMap configuration and IPAddressPools exist, so that one source must be chosen."""
         return bool(self.resources[POOL]) and (self._config_map is not None or bool(self._last_good.pools))
 
     @property
@@ -185,71 +185,127 @@ class Sources:
         It is if the live pools or L2Advertisements are invalid, and this process has never read a valid configuration.
         """
         return (
-            not self._had_valid and self.source() == "resources" and applicable(self.verdict().found) is None
+            not self._had_valid
+            and self._preferred_source() == "resources"
+            and applicable(self._current_verdict().found) is None
         )
 
     @property
     def needs_nodes(self) -> bool:
         """Whether Node labels are needed to check BGP objects for conflicts, with the live or the stored pools."""
-        if self.verdict().needs_nodes:
+        if self._current_verdict().needs_nodes:
             return True
         return (
             self.needs_stored
             and self._validate_stored(lastvalid.surviving(self.stored, self.resources)).needs_nodes
         )
 
-    def source(self) -> Source:
-        """Select the configuration source whose pools contain all addresses in use. The ConfigMap wins a tie."""
+    def index_services(self) -> None:
+        """If both sources exist, record which of them each Service needs. `set_service` then keeps that current."""
+        if self.both and self._all_pools is None:
+            self._all_pools = self._merged_pools()
+            self._needed = self._services_by_source(self._all_pools)
+
+    def select_source(self) -> Source:
+        """Index the Services, and return the source whose pools contain all addresses in use.
+
+        The ConfigMap wins a tie.
+        """
+        self.index_services()
+        return self._preferred_source()
+
+    def validate_resources(self) -> Verdict:
+        """Validate the resources, whether or not they are the active source, and return the verdict.
+
+        Their BGP objects are remembered as the fallback for later invalid versions. The verdict is cached until an
+        object changes.
+        """
+        if self._verdict is None:
+            self._verdict = self._current_verdict()
+            self._last_good_bgp = self._verdict.last_good
+        return self._verdict
+
+    def update_reading(self) -> Reading:
+        """Activate the selected source, and return its configuration or the reason why it is refused.
+
+        Later results depend on this call. It records the active source, the valid BGP objects, and whether there has
+        been a valid configuration. It also forgets a deleted ConfigMap's pools once the resources are active.
+        """
+        source = self.select_source()
+        self._last = source
+        if source == "configmap":
+            return self._activate_config_map()
+        return self._activate_resources()
+
+    source = select_source
+    """The released name of `select_source`."""
+    verdict = validate_resources
+    """The released name of `validate_resources`."""
+    reading = update_reading
+    """The released name of `update_reading`."""
+
+    def _activate_config_map(self) -> Reading:
+        """Return the ConfigMap's reading, and record whether it can be applied."""
+        found = self._of_config_map
+        if isinstance(found, Config):
+            if self._resources_cover_more():
+                self.validate_resources()
+            found = self._guarded(found)
+        self._had_valid |= applicable(found) is not None
+        return self._reading_of(found, "configmap")
+
+    def _activate_resources(self) -> Reading:
+        """Return the resources' reading, record whether it can be applied, and forget a deleted ConfigMap's pools."""
+        verdict = self.validate_resources()
+        if self._config_map is None:
+            self._last_good = Config()
+            self._all_pools = None
+        peers = tuple(_reference(PEER, resource) for resource in self.resources[PEER].values())
+        reading = dataclasses.replace(
+            self._reading_of(verdict.found, "resources"), advertisements=verdict.advertisements, peers=peers
+        )
+        config = applicable(verdict.found)
+        if config is not None:
+            self._had_valid = True
+            return dataclasses.replace(reading, valid=lastvalid.last_valid_of(self.resources, config))
+        if self._had_valid:
+            return reading
+        return self._fall_back_to_stored(reading)
+
+    def _preferred_source(self) -> Source:
         if not self.resources[POOL]:
             return self._last if self._config_map is None else "configmap"
         if not self.both:
             return "resources"
-        if self._all_pools is None:
-            networks = (
-                network for resource in self.resources[POOL].values() for network in networks_in(resource)
-            )
-            self._all_pools = Pool("", networks=tuple(networks))
-            self._needed = {source: set() for source in self._needed}
-            for key in self._shown:
-                self._count(key, self._all_pools)
-        if self._needed["configmap"]:
+        needed = self._services_by_source(self._merged_pools()) if self._all_pools is None else self._needed
+        if needed["configmap"]:
             return "configmap"
         empty = isinstance(self._of_config_map, Config) and not self._of_config_map.pools
-        holds_all = self._needed["resources"] and not self._needed[None]
+        holds_all = needed["resources"] and not needed[None]
         return "resources" if holds_all or self._config_map is None or empty else "configmap"
 
-    def verdict(self) -> Verdict:
-        """Return the cached result of validating the resources, whether or not they are the active source."""
-        if self._verdict is None:
-            self._verdict = read_resources(
-                self.resources, self._secrets, self._nodes.values(), self._last_good_bgp
-            )
-            self._last_good_bgp = self._verdict.last_good
-        return self._verdict
+    def _resources_cover_more(self) -> bool:
+        """Whether some Service needs the IPAddressPools, and none needs the ConfigMap."""
+        return self.both and bool(self._needed["resources"]) and not self._needed["configmap"]
 
-    def reading(self) -> Reading:
-        """Select the active source, and return its configuration or the reason why it is refused."""
-        reading = self._reading()
-        config = applicable(reading.found)
-        self._had_valid |= config is not None
-        if self._last != "resources":
-            return reading
-        peers = tuple(_reference(PEER, resource) for resource in self.resources[PEER].values())
-        reading = dataclasses.replace(reading, advertisements=self.verdict().advertisements, peers=peers)
-        if config is not None:
-            return dataclasses.replace(reading, valid=lastvalid.last_valid_of(self.resources, config))
-        return reading if self._had_valid else self._with_stored(reading)
+    def _current_verdict(self) -> Verdict:
+        """Return the verdict on the resources as they are now, without remembering anything."""
+        if self._verdict is not None:
+            return self._verdict
+        return read_resources(self.resources, self._secrets, self._nodes.values(), self._last_good_bgp)
 
     def _validate_stored(self, stored: lastvalid.LastValid) -> Verdict:
         resources = lastvalid.in_place_of(self.resources, stored)
         return read_resources(resources, self._secrets, self._nodes.values(), self._last_good_bgp)
 
-    def _with_stored(self, reading: Reading) -> Reading:
+    def _fall_back_to_stored(self, reading: Reading) -> Reading:
         """Add the saved copy of the last valid pools to a refused configuration, as a fallback for a starting process.
 
         The copy normally replaces `Refusal.rest`, the usable part of the configuration, and `Refusal.stored` is set.
         If the copy is outdated, `stored` stays false, and the copy replaces `rest` only if it announces more of the
         Services' addresses.
+
+        If the copy is not outdated, the BGP objects that are valid with it are remembered as the last valid ones.
         """
         refusal = reading.found
         left = lastvalid.surviving(self.stored, self.resources)
@@ -285,35 +341,27 @@ class Sources:
                     return True
         return False
 
-    def _reading(self) -> Reading:
-        source = self.source()
-        self._last = source
-        found = self.verdict().found if source == "resources" else self._guarded(self._of_config_map)
+    def _reading_of(self, found: Config | Refusal, source: Source) -> Reading:
         pools = self.resources[POOL]
         if self._config_map is not None:
             metadata = self._config_map.metadata
             unused = self._unused(source, f"ConfigMap {shown(metadata.name)}") if pools else ""
             return Reading(found, source, unused, reference("ConfigMap", metadata))
-        if source == "resources":
-            self._last_good = Config()
-            self._all_pools = None
         if not pools:
             uses_resources = not self._had_config_map and self.has_crds
             return Reading(found, "resources" if uses_resources else source)
         unused = self._unused(source, "the deleted ConfigMap") if source == "configmap" else ""
         return Reading(found, source, unused, _reference(POOL, pools[min(pools)]))
 
-    def _guarded(self, found: Config | Refusal) -> Config | Refusal:
+    def _guarded(self, found: Config) -> Config | Refusal:
         """Return the ConfigMap's configuration, or a Refusal if a Service would lose its IPAddressPool address by it.
 
         The check reads the addresses from the Services, so it also works in a controller that has just started.
         """
-        if isinstance(found, Refusal):
-            return found
         rest = found
         if self.both and self._needed["resources"]:
-            if not self._needed["configmap"]:
-                others = self.verdict().found
+            if self._resources_cover_more():
+                others = self._current_verdict().found
                 valid = others.rest if isinstance(others, Refusal) else others
                 rest = max(found, valid or found, key=self._advertised)
             why = (
@@ -351,10 +399,29 @@ class Sources:
         pools = few(sorted(self.resources[POOL]))
         return f"the metallb.io resources (IPAddressPool {pools}) are not in force, {config_map} is: {cure}"
 
-    def _count(self, key: str, all_pools: Pool) -> None:
+    def _merged_pools(self) -> Pool:
+        """Return one Pool with the networks of all IPAddressPools."""
+        networks = (
+            network for resource in self.resources[POOL].values() for network in networks_in(resource)
+        )
+        return Pool("", networks=tuple(networks))
+
+    def _services_by_source(self, all_pools: Pool) -> dict[Source | None, set[str]]:
+        """Compute the value for `_needed` from all Services."""
+        needed: dict[Source | None, set[str]] = {source: set() for source in self._needed}
+        for key, service in self._shown.items():
+            for source in self._sources_needed_by(service, all_pools):
+                needed[source].add(key)
+        return needed
+
+    def _reindex_service(self, key: str, all_pools: Pool) -> None:
         for keys in self._needed.values():
             keys.discard(key)
-        service = self._shown.get(key, Service())
+        for source in self._sources_needed_by(self._shown.get(key, Service()), all_pools):
+            self._needed[source].add(key)
+
+    def _sources_needed_by(self, service: Service, all_pools: Pool) -> Iterator[Source | None]:
+        """Yield the source of each address that only one source contains, and None for each that neither does."""
         for address in _addresses(service):
             pool = self._last_good.pool_of(address)
             new = all_pools.contains(address)
@@ -362,9 +429,9 @@ class Sources:
             named = pool is not None and (bound == pool.name or bound not in self.resources[POOL])
             old = named and not orphans(self._last_good, [address])
             if old != new:
-                self._needed["resources" if new else "configmap"].add(key)
+                yield "resources" if new else "configmap"
             elif not old:
-                self._needed[None].add(key)
+                yield None
 
 
 def _addresses(service: Service) -> Iterator[Address]:

@@ -75,7 +75,8 @@ class _Sizes:
         self.total = 0
 
     def set(self, uid: str, size: int) -> None:
-        self.total += size - self.slices.pop(uid, 0)
+        before = self.slices.pop(uid, 0)
+        self.total += size - before
         if size:
             self.slices[uid] = size
 
@@ -99,7 +100,7 @@ class OwnSlices:
 
     @property
     def needs_selector(self) -> bool:
-        """Whether the watch must restart with a new selector from `select`, because it lacks a new Service's name."""
+        """Whether the watch must restart with a selector from `renew_selector`, because it lacks a new Service."""
         return bool(self._unselected)
 
     def add(self, key: str) -> None:
@@ -110,7 +111,8 @@ class OwnSlices:
 
     def remove(self, key: str) -> None:
         """Stop tracking the EndpointSlices of this Service."""
-        if self._services.pop(key, None) is not None:
+        if key in self._services:
+            del self._services[key]
             self.outdate(key)
 
     def outdate(self, key: str) -> None:
@@ -121,7 +123,7 @@ class OwnSlices:
         else:
             self._outdated.setdefault(namespace, set()).add(key)
 
-    def select(self, *, full_list: bool = False) -> str:
+    def renew_selector(self, *, full_list: bool = False) -> str:
         """Return the label selector for the next watch, and schedule EndpointSlice lists for newly added Services.
 
         The selector also matches equally named Services in other namespaces. Pass `full_list` if all slices are about
@@ -142,22 +144,23 @@ class OwnSlices:
 
         The namespaces in `busy` are skipped, because the caller is still handling an earlier request for them.
         """
-        namespace = next((each for each in self._outdated if each not in busy), None)
+        namespace = next((name for name in self._outdated if name not in busy), None)
         if namespace is None:
             return None
         waiting = self._outdated.pop(namespace)
         keys = frozenset(islice(waiting, NAMES_A_LIST))
-        if waiting := waiting - keys:
-            self._outdated[namespace] = waiting
+        remaining = waiting - keys
+        if remaining:
+            self._outdated[namespace] = remaining
         wanted = [key for key in keys if key in self._services]
         self._services.update((key, _Sizes()) for key in wanted)
         return PartialList(namespace, keys, frozenset(_names(wanted)))
 
-    def read(self, raw: msgspec.Raw) -> EndpointSlice | None:
+    def decode_and_count(self, raw: msgspec.Raw) -> EndpointSlice | None:
         """Decode an EndpointSlice into the reduced form to cache. Returns None if its Service is not tracked.
 
-        Once the Service has more than MAX_ENDPOINTS, only the distinct (node, ready, serving) states are kept, without
-        addresses.
+        The slice's size is recorded in its Service's endpoint count. Once that exceeds MAX_ENDPOINTS, only the distinct
+        (node, ready, serving) states are kept, without addresses.
         """
         head = _HEAD.decode(raw).metadata
         if (sizes := self._services.get(f"{head.namespace}/{head.labels.service}")) is None:

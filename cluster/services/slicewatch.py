@@ -65,7 +65,7 @@ class SliceWatch:
             rng=rng,
             on_trouble=on_trouble,
             on_watching=self._set_watching,
-            read=self._own.read,
+            read=self._own.decode_and_count,
             selectors_optional=True,
         )
 
@@ -99,7 +99,8 @@ class SliceWatch:
                 self._own.forget(change.old)
             handler(change)
 
-        self._reflector.select(self._own.select(full_list=True))
+        selector = self._own.renew_selector(full_list=True)
+        self._reflector.select(selector)
         async with anyio.create_task_group() as tasks:
             for _ in range(LISTS_AT_ONCE):
                 tasks.start_soon(self._keep_listing)
@@ -121,7 +122,8 @@ class SliceWatch:
                 await self._until(lambda: self._watching and self._own.needs_selector)
                 self._set_watching(False)
                 tasks.cancel_scope.cancel()
-            self._reflector.select(self._own.select())
+            selector = self._own.renew_selector()
+            self._reflector.select(selector)
 
     async def _keep_listing(self) -> Never:
         while True:
@@ -157,7 +159,7 @@ class SliceWatch:
         if not part.names:
             return []
         found, _ = await self._client.list(
-            part.path, EndpointSlice, label_selector=part.label_selector, read=self._own.read
+            part.path, EndpointSlice, label_selector=part.label_selector, read=self._own.decode_and_count
         )
         return found
 

@@ -157,7 +157,8 @@ class World:
         if ready := sorted(self.dirty.keys() - self.sent.keys()):
             key = self.rng.choice(ready)
             del self.dirty[key]
-            self.sent[key] = (self.core.wanted(key), frozenset(self.given_up))
+            wanted = self.core.take_write(key)
+            self.sent[key] = (wanted, frozenset(self.given_up))
 
     def arrive(self) -> None:
         if self.sent:
@@ -166,7 +167,8 @@ class World:
 
     def write_key(self, key: str) -> None:
         del self.dirty[key]
-        self.land(key, self.core.wanted(key), self.given_up)
+        wanted = self.core.take_write(key)
+        self.land(key, wanted, self.given_up)
 
     def land(self, key: str, wanted: Any, given_up: AbstractSet[tuple[str, str]]) -> None:
         """The server has the status; `given_up` are the losses told when it was sent."""
@@ -179,7 +181,7 @@ class World:
             assert not lost or (key, ip) in given_up, f"{key} silently loses {ip}"
         if shown(each) != ips:
             self.put(with_ingress(each, ips))
-        self.core.written(*wanted)
+        self.core.record_written(*wanted)
 
     def configure(self) -> None:
         self.config = self.rng.choice(CONFIGS)

@@ -103,7 +103,8 @@ def test_the_pool_may_return_before_the_watch_shows_the_annotation():
     core = cluster.core
     core.handle_timer(GRACE_S)
     assert not core.step().outcome.addresses
-    core.written(*core.wanted("default/web"), core.annotations("default/web"))
+    wanted = core.take_write("default/web")
+    core.record_written(*wanted, core.annotations("default/web"))
     core.take_config(resources(POOL))
     assert str(core.step().outcome.address) == FOURS[5]
     assert core.annotations("default/web")[FORMER] is None

@@ -149,7 +149,8 @@ class World:
         if ready := sorted(self.dirty - self.sent.keys()):
             key = self.rng.choice(ready)
             self.dirty.remove(key)
-            if wanted := self.core.wanted(key):
+            wanted = self.core.take_write(key)
+            if wanted:
                 self.sent[key] = *wanted, self.core.annotations(key), set(self.told)
 
     def arrive(self) -> None:
@@ -161,7 +162,7 @@ class World:
         if before is None or before.metadata.uid != seen.metadata.uid:
             return
         self.put(patched(before, ingress, annotations))
-        self.core.written(seen, ingress, annotations, self.objects[key])
+        self.core.record_written(seen, ingress, annotations, self.objects[key])
         for ip in set(shown(before)) - set(shown(self.objects[key])):
             assert (key, ip) in told, f"{key} silently loses {ip}"
         for one, other in combinations(self.objects.values(), 2):

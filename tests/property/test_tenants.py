@@ -81,19 +81,29 @@ class Cluster:
         old = self.held.pop(key, None)
         if old is not None:
             self.decider.remove_slice(old)
-        if (read := self.own.read(raw(piece))) is not None:
+        read = self.own.decode_and_count(raw(piece))
+        if read is not None:
             self.held[key] = read
             self.decider.set_slice(read)
 
     def settle(self):
-        for step in iter(self.core.step, None):
+        while True:
+            step = self.core.step()
+            if step is None:
+                break
             key = step.service.metadata.key
-            if (wanted := self.core.wanted(key)) is not None:
+            wanted = self.core.take_write(key)
+            if wanted is not None:
                 annotations = self.core.annotations(key)
-                self.core.written(*wanted, annotations)
+                self.core.record_written(*wanted, annotations)
                 self.put(patched(self.services[key], wanted[1], annotations))
-        self.own.select()
-        outdated = {key for part in iter(lambda: self.own.take_list(()), None) for key in part.services}
+        self.own.renew_selector()
+        outdated = set()
+        while True:
+            part = self.own.take_list(())
+            if part is None:
+                break
+            outdated |= part.services
         for piece in list(self.slices.values()):
             if f"{piece['metadata']['namespace']}/{piece['metadata']['labels'][SERVICE_NAME]}" in outdated:
                 self.put_slice(piece)

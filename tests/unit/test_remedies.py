@@ -177,7 +177,7 @@ def allocate(readings, services):
     core.set_config_namespace("lb")
     core.no_pool = no_pool("lb")
     for objects in readings:
-        core.take_config(sources(*objects).reading().found if objects else MISSING)
+        core.take_config(sources(*objects).update_reading().found if objects else MISSING)
     for each in services:
         core.set_service(each)
     core.set_synced()

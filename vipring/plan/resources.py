@@ -80,10 +80,9 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
     for name, node in objects.nodes.items():
         sources.set_node(name, node)
     remarks += _near_misses(objects, chosen)
-    reading = sources.reading()
-    errors = [
-        f"{shown(files[error.kind, error.name].file)}: {error.line}" for error in sources.verdict().errors
-    ]
+    reading = sources.update_reading()
+    verdict = sources.validate_resources()
+    errors = [f"{shown(files[error.kind, error.name].file)}: {error.line}" for error in verdict.errors]
     if isinstance(reading.found, Refusal) and reading.found.stored:
         remarks.append(
             "this plan shows the last valid pools and L2Advertisements: "

@@ -92,7 +92,8 @@ def unique(entries: Iterable[H], path: str) -> tuple[H, ...]:
     """Return the entries as a tuple. Raises ConfigError if one is a duplicate."""
     seen: dict[H, int] = {}
     for number, entry in enumerate(entries):
-        if seen.setdefault(entry, number) != number:
+        first = seen.setdefault(entry, number)
+        if first != number:
             raise ConfigError(f"{path}[{number}]: is a duplicate of entry {seen[entry]}: must be listed once")
     return tuple(seen)
 

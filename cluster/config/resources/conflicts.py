@@ -54,12 +54,12 @@ class Nodes:
     """An index of the Nodes' labels. `needed` becomes true once a conflict check has depended on these labels."""
 
     def __init__(self, labels: Iterable[Mapping[str, str]]) -> None:
-        self._index = LabelIndex((str(number), each) for number, each in enumerate(labels))
+        self._index = LabelIndex((str(number), of_node) for number, of_node in enumerate(labels))
         self._matched: dict[Selector, bool] = {}
         self.needed = False
 
     def match(self, selector: Selector) -> bool:
-        """Whether any Node matches the selector. Returns True while no Nodes are known."""
+        """Whether any Node matches the selector. Returns True while no Nodes are known. The result is cached."""
         if selector not in self._matched:
             self._matched[selector] = not self._index or any(self._index.matching(selector))
         return self._matched[selector]
@@ -88,7 +88,7 @@ class Conflicts(Generic[T]):
         self._on_a_node = 0
 
     def add(self, name: str, item: T) -> None:
-        """Add an object to the index, so that `first` can report conflicts with it."""
+        """Add an object to the index, so that `check` can report conflicts with it."""
         claim = self._claim(item)
         bit = 1 << len(self._names)
         self._names.append(name)
@@ -107,8 +107,11 @@ class Conflicts(Generic[T]):
             if self._nodes.match(selector):
                 self._on_a_node |= bit
 
-    def first(self, item: T) -> str | None:
-        """Return the name of the earliest added object that conflicts with `item`, or None if none does."""
+    def check(self, item: T) -> str | None:
+        """Return the name of the earliest added object that conflicts with `item`, or None if none does.
+
+        It sets `Nodes.needed` if the answer depends on the Nodes' labels.
+        """
         claim = self._claim(item)
         found = _union(self._by_subject, claim.subjects) & ~self._by_value[claim.value]
         if claim.peers:
@@ -119,7 +122,7 @@ class Conflicts(Generic[T]):
         else:
             found &= self._for_all_nodes | _union(self._by_selector, item.node_selectors)
             self._nodes.needed |= bool(found)
-            matched = [each for each in item.node_selectors if self._nodes.match(each)]
+            matched = [selector for selector in item.node_selectors if self._nodes.match(selector)]
             found &= self._for_all_nodes | _union(self._by_selector, matched) if matched else 0
         return self._names[(found & -found).bit_length() - 1] if found else None
 

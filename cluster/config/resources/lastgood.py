@@ -43,7 +43,9 @@ class LastGood:
 
     @cached_property
     def _homes(self) -> Lookup[Routed]:
-        return Lookup((network, each) for each in self.routed.values() for network in each.pool.networks)
+        return Lookup(
+            (network, routed) for routed in self.routed.values() for network in routed.pool.networks
+        )
 
     def without(self, kind: Kind, name: str) -> LastGood:
         """Forget a deleted BGPPeer or BGPAdvertisement, so that a new object of its name inherits nothing."""
@@ -61,19 +63,20 @@ class LastGood:
         advertisements whose aggregate route would extend beyond the pool are omitted.
         """
         same = self.routed.get(now.pool.name)
-        before = same or next((self._homes.find(each[0]) for each in now.pool.networks), None)
+        before = same or next((self._homes.find(network[0]) for network in now.pool.networks), None)
         if before is not None and all(
-            before.pool.contains(each[0]) and before.pool.contains(each[-1]) for each in now.pool.networks
+            before.pool.contains(network[0]) and before.pool.contains(network[-1])
+            for network in now.pool.networks
         ):
             return dict(before.advertisements)
-        return {name: each for name, each in same.advertisements.items() if fits(each, now)} if same else {}
+        return {name: item for name, item in same.advertisements.items() if fits(item, now)} if same else {}
 
 
 def _except(named: Mapping[str, V], name: str) -> dict[str, V]:
-    return {key: each for key, each in named.items() if key != name}
+    return {key: item for key, item in named.items() if key != name}
 
 
-def usable(
+def select_usable(
     written: Mapping[str, T],
     invalid: Collection[str],
     last: Mapping[str, T],
@@ -88,15 +91,18 @@ def usable(
     Every valid object is selected. Invalid objects are then added if they cause no conflict, first from `last` and
     then from `written`. In both passes, objects that select all nodes are tried first.
     """
-    kept = {name: each for name, each in written.items() if name not in invalid}
-    for name, each in kept.items() if invalid else ():
-        conflicts.add(name, each)
+    kept = {name: item for name, item in written.items() if name not in invalid}
+    for name, item in kept.items() if invalid else ():
+        conflicts.add(name, item)
     for versions in (last, written):
-        candidates = [(name, each) for name, each in versions.items() if name in invalid]
-        for name, each in sorted(candidates, key=lambda named: not for_all_nodes(named[1].node_selectors)):
-            if name not in kept and conflicts.first(each) is None:
-                kept[name] = each
-                conflicts.add(name, each)
+        candidates = [(name, item) for name, item in versions.items() if name in invalid]
+        for name, item in sorted(candidates, key=lambda named: not for_all_nodes(named[1].node_selectors)):
+            if name in kept:
+                continue
+            rival = conflicts.check(item)
+            if rival is None:
+                kept[name] = item
+                conflicts.add(name, item)
     return kept
 
 

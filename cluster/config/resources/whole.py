@@ -34,7 +34,7 @@ from cluster.config.resources.kinds import (
     Resource,
     Secret,
 )
-from cluster.config.resources.lastgood import LastGood, Routed, fits, usable
+from cluster.config.resources.lastgood import LastGood, Routed, fits, select_usable
 from cluster.config.resources.peers import peer_of, profile_of
 from cluster.config.resources.pools import WrittenPool, pool_of
 from cluster.config.resources.remarks import warnings_for
@@ -90,7 +90,7 @@ def read_resources(
     value from `last_good`.
     """
     reader = _Reader(resources, secrets, nodes, last_good)
-    config, applied = reader.config()
+    config, applied = reader.read_all()
     # Errors in pools and L2Advertisements sort first, because they make the whole configuration invalid.
     errors = tuple(sorted(reader.errors, key=lambda error: error.kind in _BGP_KINDS))
     bgp_only = all(error.kind in _BGP_KINDS for error in errors)
@@ -129,17 +129,20 @@ class _Reader:
         self._in_conflict: set[tuple[Kind, str]] = set()
         self.advertisements: tuple[Attached[Advertisement], ...] = ()
 
-    def config(self) -> tuple[Config, LastGood]:
-        written = self._pools()
-        aliases = self._aliases()
-        hops = self._next_hops()
-        sessions = self._peers()
-        peers = self._with_next_hops(sessions, hops)
+    def read_all(self) -> tuple[Config, LastGood]:
+        """Build the configuration and the next fallback, and record all errors and warnings. Call it once."""
+        written = self._read_pools()
+        aliases = self._read_aliases()
+        hops = self._read_next_hops()
+        sessions = self._read_peers()
+        peers = self._assign_next_hops(sessions, hops)
         labelled = pool_labels(written)
-        layer2 = self._each(L2_ADVERTISEMENT, lambda resource: layer2_of(resource, written, labelled))
-        bgp = self._each(BGP_ADVERTISEMENT, lambda resource: bgp_of(resource, written, aliases, labelled))
+        layer2 = self._parse_all(L2_ADVERTISEMENT, lambda resource: layer2_of(resource, written, labelled))
+        bgp = self._parse_all(
+            BGP_ADVERTISEMENT, lambda resource: bgp_of(resource, written, aliases, labelled)
+        )
         self.advertisements = (*layer2.values(), *bgp.values())
-        routed = self._routed(bgp, written, aliases)
+        routed = self._assign_advertisements(bgp, written, aliases)
         attached: dict[str, list[Advertisement]] = {name: [] for name in sorted(written)}
         for _, (advertisement, chosen, _) in sorted(layer2.items()):
             for name in chosen:
@@ -150,9 +153,9 @@ class _Reader:
             dataclasses.replace(written[name].pool, advertisements=tuple(found))
             for name, found in attached.items()
         )
-        self._unknown_pools(L2_ADVERTISEMENT, layer2, written)
-        self._unknown_pools(BGP_ADVERTISEMENT, bgp, written)
-        self._unreached_peers(bgp, peers)
+        self._warn_of_unknown_pools(L2_ADVERTISEMENT, layer2, written)
+        self._warn_of_unknown_pools(BGP_ADVERTISEMENT, bgp, written)
+        self._warn_of_unreached_peers(bgp, peers)
         self.remarks += [Finding(POOL, pool.name, text) for pool in pools for text in _idle(pool, peers)]
         plain = {name: value for name, value in aliases.items() if isinstance(value, int)}
         config = Config(
@@ -167,7 +170,7 @@ class _Reader:
     def _invalid(self, kind: Kind) -> set[str]:
         return {error.name for error in self.errors if error.kind is kind}
 
-    def _each(self, kind: Kind, read: Callable[[Resource], T]) -> dict[str, T]:
+    def _parse_all(self, kind: Kind, read: Callable[[Resource], T]) -> dict[str, T]:
         """Parse each object of a kind, and record its error or warnings.
 
         Returns the valid ones by name, oldest first.
@@ -186,24 +189,23 @@ class _Reader:
                 ]
         return found
 
-    def _conflict(self, kind: Kind, name: str, text: str) -> None:
+    def _record_conflict(self, kind: Kind, name: str, text: str) -> None:
         """Record a conflict error for an object, unless it already has one."""
         if (kind, name) not in self._in_conflict:
             self._in_conflict.add((kind, name))
             self.errors.append(Finding(kind, name, text))
 
-    def _both(self, kind: Kind, younger: str, older: str, before: str, after: str) -> None:
+    def _blame_both(self, kind: Kind, younger: str, older: str, before: str, after: str) -> None:
         """Record a conflict error on both objects. Each message is `before`, the other's kind and name, and `after`."""
         for blamed, other in ((younger, older), (older, younger)):
-            self._conflict(kind, blamed, f"{before} {kind.name} {shown(other)}{after}")
+            self._record_conflict(kind, blamed, f"{before} {kind.name} {shown(other)}{after}")
 
-    def _pools(self) -> dict[str, WrittenPool]:
+    def _read_pools(self) -> dict[str, WrittenPool]:
         pools = {}
         count = 0
         last = {name: routed.pool for name, routed in self._last.routed.items()}
-        for name, written in self._each(
-            POOL, lambda resource: pool_of(resource, last.get(resource.metadata.name))
-        ).items():
+        parsed = self._parse_all(POOL, lambda resource: pool_of(resource, last.get(resource.metadata.name)))
+        for name, written in parsed.items():
             self.host_bits += [Finding(POOL, name, text) for text in written.host_bits]
             if count + len(written.pool.networks) > MAX_PREFIXES:
                 text = f"spec.addresses: all pools together must make at most {MAX_PREFIXES} CIDRs"
@@ -219,7 +221,7 @@ class _Reader:
                     f"{shown(blamed.written)} overlaps with {shown(other.written)} "
                     f"of IPAddressPool {shown(other.pool)}"
                 )
-                self._conflict(
+                self._record_conflict(
                     POOL,
                     blamed.pool,
                     f"{blamed.path}: {text}: an address must be listed once, so shrink one of the two entries",
@@ -227,27 +229,28 @@ class _Reader:
             del pools[younger.pool]
         return pools
 
-    def _aliases(self) -> dict[str, int | LargeCommunity]:
+    def _read_aliases(self) -> dict[str, int | LargeCommunity]:
         """Collect the BGP community aliases of all Community objects, including the valid entries of invalid objects.
 
         An alias that is defined twice keeps its last valid value.
         """
-        valid = self._each(COMMUNITY, aliases_of)
+        valid = self._parse_all(COMMUNITY, aliases_of)
         aliases: dict[str, int | LargeCommunity] = {}
         homes: dict[str, str] = {}
         for name, found in valid.items():
             for alias, value in found.items():
                 aliases.setdefault(alias, value)
-                if homes.setdefault(alias, name) != name:
+                homes.setdefault(alias, name)
+                if homes[alias] != name:
                     what = f"spec.communities: the alias {quoted(alias)} is also in"
-                    self._both(COMMUNITY, name, homes[alias], what, ": must be defined once")
+                    self._blame_both(COMMUNITY, name, homes[alias], what, ": must be defined once")
                     aliases[alias] = self._last.aliases.get(alias, aliases[alias])
         for name, resource in self._oldest_first(COMMUNITY).items():
             for alias, value in _valid_entries(resource) if name not in valid else ():
                 aliases.setdefault(alias, self._last.aliases.get(alias, value))
         return aliases
 
-    def _next_hops(self) -> dict[str, str]:
+    def _read_next_hops(self) -> dict[str, str]:
         """Return the next-hops annotation of each BGPPeer, by name.
 
         Invalid BGPPeers are included, because one peer's annotation also applies to other peers in the same network.
@@ -264,26 +267,29 @@ class _Reader:
                     hops = _with_hops(hops, name, self._last.next_hops[name])
         return hops
 
-    def _peers(self) -> dict[str, Peer]:
-        profiles = self._each(BFD_PROFILE, profile_of)
-        written = self._each(PEER, lambda resource: peer_of(resource, profiles, self._secrets))
+    def _read_peers(self) -> dict[str, Peer]:
+        profiles = self._parse_all(BFD_PROFILE, profile_of)
+        written = self._parse_all(PEER, lambda resource: peer_of(resource, profiles, self._secrets))
         known = Conflicts(session_claim, self.nodes)
         for name, peer in written.items():
-            if (same := known.first(peer)) is not None:
+            same = known.check(peer)
+            if same is not None:
                 cure = ": delete one, or select other nodes"
-                self._both(PEER, name, same, "spec: names the same router as", cure)
+                self._blame_both(PEER, name, same, "spec: names the same router as", cure)
             else:
                 known.add(name, peer)
-        return usable(written, self._invalid(PEER), self._last.peers, Conflicts(session_claim, self.nodes))
+        return select_usable(
+            written, self._invalid(PEER), self._last.peers, Conflicts(session_claim, self.nodes)
+        )
 
-    def _with_next_hops(self, peers: Mapping[str, Peer], hops: Mapping[str, str]) -> dict[str, Peer]:
+    def _assign_next_hops(self, peers: Mapping[str, Peer], hops: Mapping[str, str]) -> dict[str, Peer]:
         """Return the peers with `next_hops` set. All peers in one network share them, whichever has the annotation."""
         remarks: list[str] = []
         given = nexthops.given(list(peers.values()), nexthops.next_hops_of(",".join(hops.values())), remarks)
         self.remarks += [Finding(PEER, min(hops), text) for text in remarks]
         return {name: dataclasses.replace(peer, next_hops=given.get(peer)) for name, peer in peers.items()}
 
-    def _routed(
+    def _assign_advertisements(
         self,
         valid: Mapping[str, Attached[BgpAdvertisement]],
         pools: Mapping[str, WrittenPool],
@@ -311,33 +317,36 @@ class _Reader:
         routed = {}
         for name, written_pool in pools.items():
             claim = partial(preference_claim, {network.version for network in written_pool.pool.networks})
-            wrong = invalid[name].union(self._two_preferences(written[name], Conflicts(claim, self.nodes)))
+            conflicting = self._record_preference_conflicts(written[name], Conflicts(claim, self.nodes))
+            wrong = invalid[name].union(conflicting)
             last = self._last.advertisements(written_pool) if wrong or unreadable else {}
             wrong.update(former for former in last if former in unreadable)
-            routed[name] = Routed(
-                written_pool.pool, usable(written[name], wrong, last, Conflicts(claim, self.nodes))
-            )
+            usable = select_usable(written[name], wrong, last, Conflicts(claim, self.nodes))
+            routed[name] = Routed(written_pool.pool, usable)
         return routed
 
-    def _two_preferences(
+    def _record_preference_conflicts(
         self, written: Mapping[str, BgpAdvertisement], conflicts: Conflicts[BgpAdvertisement]
-    ) -> Iterable[str]:
-        """Yield the names of a pool's advertisements that conflict in localPref or asPathPrepend, and record errors."""
+    ) -> list[str]:
+        """Record errors for a pool's advertisements that conflict in localPref or asPathPrepend. Return their names."""
         if len({advertisement.preference for advertisement in written.values()}) < 2:
-            return
+            return []
+        names = []
         for name, advertisement in written.items():
             conflicts.add(name, advertisement)
         cure = " for the same routes: must be equal, or be for other peers, nodes or aggregation lengths"
         for name, advertisement in reversed(list(written.items())):
-            if (other := conflicts.first(advertisement)) is not None:
+            other = conflicts.check(advertisement)
+            if other is not None:
                 field = (
                     "localPref" if advertisement.localpref != written[other].localpref else "asPathPrepend"
                 )
                 text = f"spec.{field}: differs from that of {BGP_ADVERTISEMENT.name} {shown(other)}{cure}"
-                self._conflict(BGP_ADVERTISEMENT, name, text)
-                yield name
+                self._record_conflict(BGP_ADVERTISEMENT, name, text)
+                names.append(name)
+        return names
 
-    def _unreached_peers(
+    def _warn_of_unreached_peers(
         self, found: Mapping[str, Attached[BgpAdvertisement]], peers: Mapping[str, Peer]
     ) -> None:
         """Warn about BGPAdvertisements that name unknown peers, or that use asPathPrepend towards iBGP peers.
@@ -363,7 +372,7 @@ class _Reader:
                 )
                 self.remarks.append(Finding(BGP_ADVERTISEMENT, name, text))
 
-    def _unknown_pools(
+    def _warn_of_unknown_pools(
         self, kind: Kind, found: Mapping[str, Attached[Advertisement]], pools: Collection[str]
     ) -> None:
         for name in sorted(found):

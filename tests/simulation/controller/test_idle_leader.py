@@ -54,7 +54,7 @@ def test_they_write_at_most_eight_times_a_minute_and_the_leader_shows_throughout
                 assert [(await status(each)).at_work for each in (leader, standby)] == [True, False]
                 assert b"vipring_controller_at_work 1.0" in generate_latest(leader.registry())
                 assert b"default/old" in await leader.status({"view": "services"})
-                assert leader.healthy() is None
+                assert leader.check_health() is None
             assert server.audit.count(verbs=("create", "update", "patch", "delete")) <= 16
             assert server.audit.count(verbs=("get", "watch"), resource="leases.coordination.k8s.io") == 0
 

@@ -78,7 +78,8 @@ def lines_for_status(trees):
     if "ConfigMap" in trees:
         known.set_config_map(msgspec.convert(trees["ConfigMap"], ConfigMap))
     web = service_facts(msgspec.convert(trees["Service"], DetailedService))
-    return [*known.reading().found.ignored, *web.ignored]
+    reading = known.update_reading()
+    return [*reading.found.ignored, *web.ignored]
 
 
 def assert_reported(kind, key):

@@ -6,6 +6,7 @@ from msgspec.structs import replace
 
 from cluster.services.slim import slim_service
 from controller.reconcile import Reconciler
+from tests.unit.controller import settling
 from tests.unit.controller.builders import patched
 
 
@@ -70,19 +71,23 @@ class Server:
 
     def work(self):
         """Decide and write, while the watch shows nothing."""
-        while steps := list(iter(self.core.step, None)):
+        while True:
+            steps = settling.settle(self.core)
+            if not steps:
+                return
             self.steps += steps
             for key in dict.fromkeys(step.service.metadata.key for step in steps if step.write):
                 self.write(key)
 
     def write(self, key):
-        if (wanted := self.core.wanted(key)) is None or key not in self.objects:
+        wanted = self.core.take_write(key)
+        if wanted is None or key not in self.objects:
             return
         annotations = self.core.annotations(key)
         if (after := patched(self.objects[key], wanted[1], annotations)) != self.objects[key]:
             self.store(after)
             self.writes.append(after.metadata.name)
-        self.core.written(*wanted, annotations, slim_service(self.objects[key]))
+        self.core.record_written(*wanted, annotations, slim_service(self.objects[key]))
 
     def settle(self):
         for _ in range(100):

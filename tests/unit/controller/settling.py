@@ -10,9 +10,11 @@ from controller.reconcile import Reconciler, Step
 
 def settle(core: Reconciler) -> list[Step]:
     steps = []
-    while (step := core.step()) is not None:
+    while True:
+        step = core.step()
+        if step is None:
+            return steps
         steps.append(step)
-    return steps
 
 
 def written(step: Step) -> Service:
@@ -24,7 +26,7 @@ def written(step: Step) -> Service:
 
 def write(core: Reconciler, step: Step) -> None:
     """The status of a step reaches the server, and the watch shows it."""
-    core.written(step.service, step.outcome.ingress)
+    core.record_written(step.service, step.outcome.ingress)
     core.set_service(written(step))
 
 

@@ -35,8 +35,9 @@ class Cluster:
             self.events += [(event.type, event.reason) for event in step.events]
             if step.write:
                 key = step.service.metadata.key
-                write = *self.core.wanted(key), self.core.annotations(key)
-                self.core.written(*write)
+                wanted = self.core.take_write(key)
+                write = *wanted, self.core.annotations(key)
+                self.core.record_written(*write)
                 self.put(patched(*write))
         self.core.handle_timer(self.now)
         return self.ips()

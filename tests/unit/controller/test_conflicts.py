@@ -18,9 +18,9 @@ def fight(contests: WriteConflicts, answer_s: float, seconds: float, queued_s: f
     """The times of the rewrites beside a rival that undoes each after `answer_s`."""
     times = [0.0]
     while times[-1] < seconds:
-        due, _, _ = contests.seen("d/web", [VIP], NODES, times[-1] + answer_s)
+        due, _, _ = contests.record_overwrite("d/web", [VIP], NODES, times[-1] + answer_s)
         times.append(due + queued_s)
-        contests.written("d/web", times[-1])
+        contests.record_written("d/web", times[-1])
     return times[1:]
 
 
@@ -45,22 +45,24 @@ def test_a_rival_causes_fewer_than_a_hundred_writes_in_an_hour(answer_s: float, 
 )
 def test_writes_that_do_not_answer_ours_are_corrected_at_once(times: list[float]) -> None:
     contests = WriteConflicts()
-    assert [contests.seen("d/web", [VIP], NODES, now)[0] for now in times] == list(times)
+    for now in times:
+        due, _, _ = contests.record_overwrite("d/web", [VIP], NODES, now)
+        assert due == now
 
 
 def test_a_loop_shows_throughout_a_pause_and_ends_with_a_rewrite_that_stays() -> None:
     contests = WriteConflicts()
     last = fight(contests, 0.5, 200)[-1]
-    due, _, _ = contests.seen("d/web", [VIP], NODES, last + 1)
-    assert contests.seen("d/web", [VIP], NODES, last + 30)[0] == due == last + 60
+    due, _, _ = contests.record_overwrite("d/web", [VIP], NODES, last + 1)
+    assert contests.record_overwrite("d/web", [VIP], NODES, last + 30)[0] == due == last + 60
     assert contests.present(due) == {"d/web": list(NODES)}
     for now in (due + 3, due + 3.5):
-        assert contests.seen("d/web", [VIP], NODES, now)[0] == now
+        assert contests.record_overwrite("d/web", [VIP], NODES, now)[0] == now
 
 
 def test_one_warning_and_one_event_name_the_others() -> None:
     contests = WriteConflicts()
-    _, fact, event = contests.seen("d/web", [VIP], NODES, 0.0)
+    _, fact, event = contests.record_overwrite("d/web", [VIP], NODES, 0.0)
     assert fact is not None
     assert event is not None
     assert fact.fields == {"service": "d/web", "ip": VIP, "others": "198.18.0.11, 198.18.0.12"}
@@ -69,10 +71,10 @@ def test_one_warning_and_one_event_name_the_others() -> None:
         'another controller writes 198.18.0.11, 198.18.0.12 into the status of this Service in place of "198.18.1.0"'
     )
     for now in range(1, int(REMIND_S)):
-        assert contests.seen("d/web", [VIP], NODES[:1], float(now))[1:] == (None, None)
-    _, fact, again = contests.seen("d/web", [VIP], NODES, REMIND_S)
+        assert contests.record_overwrite("d/web", [VIP], NODES[:1], float(now))[1:] == (None, None)
+    _, fact, again = contests.record_overwrite("d/web", [VIP], NODES, REMIND_S)
     assert (fact, again) == (None, event), "the same Event, so that it does not expire"
-    _, fact, event = contests.seen("d/web", [VIP], ("198.18.0.13",), REMIND_S + 1)
+    _, fact, event = contests.record_overwrite("d/web", [VIP], ("198.18.0.13",), REMIND_S + 1)
     assert fact is not None
     assert event is not None
     assert "198.18.0.13" in event.message
@@ -80,10 +82,10 @@ def test_one_warning_and_one_event_name_the_others() -> None:
 
 def test_a_contest_that_was_over_is_news_again() -> None:
     contests = WriteConflicts()
-    contests.seen("d/web", [VIP], NODES, 0.0)
+    contests.record_overwrite("d/web", [VIP], NODES, 0.0)
     assert contests.present(1.0) == {"d/web": list(NODES)}
     assert contests.present(200.0) == {}
-    due, fact, _ = contests.seen("d/web", [VIP], NODES, OVER_S + 1)
+    due, fact, _ = contests.record_overwrite("d/web", [VIP], NODES, OVER_S + 1)
     assert (due, fact is None) == (OVER_S + 1, False)
     contests.remove("d/web")
     assert contests.present(OVER_S + 1) == {}
@@ -91,7 +93,7 @@ def test_a_contest_that_was_over_is_news_again() -> None:
 
 def test_the_address_can_be_read_from_the_event_after_a_restart() -> None:
     def told(address: str, uid: str, at: str, others: tuple[str, ...] = NODES) -> PastEvent:
-        _, _, event = WriteConflicts().seen("d/web", address.split(), others, 0.0)
+        _, _, event = WriteConflicts().record_overwrite("d/web", address.split(), others, 0.0)
         assert event is not None
         about = msgspec.convert({"uid": uid}, type(PastEvent().involved_object))
         return PastEvent(involved_object=about, message=event.message, last_timestamp=at)
@@ -109,7 +111,7 @@ def test_the_address_can_be_read_from_the_event_after_a_restart() -> None:
 
 
 def test_many_addresses_are_counted() -> None:
-    _, fact, _ = WriteConflicts().seen(
+    _, fact, _ = WriteConflicts().record_overwrite(
         "d/web", [VIP], [f"198.18.0.{number}" for number in range(10, 60)], 0.0
     )
     assert fact is not None
@@ -119,12 +121,12 @@ def test_many_addresses_are_counted() -> None:
 def test_a_status_emptied_by_hand_is_filled_at_once_and_one_emptied_for_ever_is_not() -> None:
     contests = WriteConflicts()
     for turn in range(20):
-        assert contests.seen("d/web", [VIP], (), turn / 4) == (turn / 4, None, None)
+        assert contests.record_overwrite("d/web", [VIP], (), turn / 4) == (turn / 4, None, None)
     now = 20 / 4
-    due, fact, event = contests.seen("d/web", [VIP], (), now)
+    due, fact, event = contests.record_overwrite("d/web", [VIP], (), now)
     assert due == pytest.approx(now + 0.55)
     assert fact is not None
     assert event is not None
     assert event.message.startswith("another controller empties the status of this Service again and again")
-    assert contests.seen("d/web", [VIP], (), now + 0.5) == (due, None, None)
+    assert contests.record_overwrite("d/web", [VIP], (), now + 0.5) == (due, None, None)
     assert contests.present(due) == {"d/web": []}

@@ -47,7 +47,7 @@ async def test_services_get_addresses_and_events(bench: Bench) -> None:
 
         await until(told)
         assert made.ready() is None
-        assert made.healthy() is None
+        assert made.check_health() is None
         document = await status(made)
         assert document.pending == {"default/c": '"198.18.9.9" is not allowed in config'}
         assert [(pool.name, pool.capacity, pool.addresses) for pool in document.pools] == [("default", 4, 2)]

@@ -55,8 +55,8 @@ def test_a_new_request_is_not_held_up_by_a_contest():
 def test_an_annotation_gets_the_pause_and_the_event_but_delays_no_address():
     contests = WriteConflicts()
     for now in range(5):
-        assert contests.seen("d/web", [A], (), now, [FROM_POOL]) == (now, None, None)
-    due, fact, event = contests.seen("d/web", [A], (), 5.5, [FROM_POOL])
+        assert contests.record_overwrite("d/web", [A], (), now, [FROM_POOL]) == (now, None, None)
+    due, fact, event = contests.record_overwrite("d/web", [A], (), 5.5, [FROM_POOL])
     assert (due, fact.fields["annotations"], event.reason) == (
         4 + 60,
         FROM_POOL,
@@ -65,11 +65,11 @@ def test_an_annotation_gets_the_pause_and_the_event_but_delays_no_address():
     assert FROM_POOL in event.message
     assert contests.present(6.0) == {}, "the status is not contested"
     assert (contests.undone(6.0), contests.undone(600.0)) == ({"Service annotations": ["d/web"]}, {})
-    assert contests.seen("d/web", [A], (), 6.0)[0] == 6.0
+    assert contests.record_overwrite("d/web", [A], (), 6.0)[0] == 6.0
 
 
 def test_the_event_of_a_service_without_an_address_reserves_none():
-    _, _, event = WriteConflicts().seen("d/web", [], [A], 0.0)
+    _, _, event = WriteConflicts().record_overwrite("d/web", [], [A], 0.0)
     assert f"writes {A} into the status of this Service, which has no address" in event.message
     assert addresses_in([PastEvent(message=event.message)]) == {}
 
@@ -98,7 +98,7 @@ def test_only_the_foreign_address_is_named_where_a_hostname_stays():
 @pytest.mark.parametrize(("retry_after_s", "taken"), [(0.0, "d/web"), (9.0, None)])
 def test_writes_go_on_when_the_server_returns_unless_it_asked_for_a_pause(retry_after_s, taken):
     queue = WorkQueue(random.Random(1))
-    queue.failed("d/web", 1.0, everything=True, retry_after_s=retry_after_s)
+    queue.record_failure("d/web", 1.0, everything=True, retry_after_s=retry_after_s)
     assert queue.take(1.0) is None
     queue.server_returned()
     assert queue.take(1.0) == taken

@@ -81,11 +81,11 @@ def test_a_stale_event_does_not_undo_an_unwritten_address() -> None:
     core.set_service(service("b", annotations={"note": "changed meanwhile"}))
     (again,) = settle(core)
     assert (str(again.outcome.address), again.write, again.events) == ("198.18.1.0", True, ())
-    wanted = core.wanted("default/b")
+    wanted = core.take_write("default/b")
     assert wanted is not None
     assert [entry.ip for entry in wanted[1]] == ["198.18.1.0"]
     write(core, again)
-    assert core.wanted("default/b") is None
+    assert core.take_write("default/b") is None
 
 
 def test_a_status_wiped_by_others_is_written_again() -> None:
@@ -141,12 +141,12 @@ def test_an_address_on_its_way_to_a_status_is_kept_back_too() -> None:
     wiped = service("a", version="2")
     core.set_service(wiped)
     settle(core)
-    under_way = core.wanted("default/a")
+    under_way = core.take_write("default/a")
     assert under_way is not None
     core.set_service(service("a", version="3", loadBalancerIP="198.18.1.1"))
     moved = settle(core)[0]
     assert set(core.pending) == {"default/c"}, "the first write may reach the server yet"
-    core.written(*under_way)
+    core.record_written(*under_way)
     settle(core)
     assert set(core.pending) == {"default/c"}, "or has just done so"
     write(core, moved)
@@ -165,7 +165,7 @@ def test_what_any_status_shows_is_given_to_nobody_who_does_not_ask() -> None:
     assert core.pending["default/plain"].error == (
         'no available IPs; "198.18.1.0" is in the status of default/classy, which has another loadBalancerClass'
     )
-    assert core.wanted("default/classy") is None
+    assert core.take_write("default/classy") is None
     core.remove_service("default/classy")
     assert addresses(settle(core)) == {"plain": "198.18.1.0"}
 
@@ -197,7 +197,7 @@ def test_a_status_that_the_watch_has_yet_to_show_is_written_once() -> None:
     core.set_service(full)
     clear = settle(core)[-1]
     assert (clear.outcome.address, clear.write) == (None, True)
-    core.written(clear.service, clear.outcome.ingress)
+    core.record_written(clear.service, clear.outcome.ingress)
     assert [(step.write, step.outcome.address) for step in settle(core)] == [(False, None)], (
         "once for what it let go"
     )
@@ -206,8 +206,8 @@ def test_a_status_that_the_watch_has_yet_to_show_is_written_once() -> None:
     core.set_service(changed)
     (again,) = settle(core)
     assert again.write, "nothing tells whether this is older than the status or somebody else's"
-    core.written(clear.service, clear.outcome.ingress)
-    assert core.wanted("default/a") == (changed, [])
+    core.record_written(clear.service, clear.outcome.ingress)
+    assert core.take_write("default/a") == (changed, [])
 
 
 def test_the_dual_stack_status_of_metallb_keeps_its_ipv4_address_at_the_first_start() -> None:
@@ -254,17 +254,17 @@ def test_a_status_written_to_a_deleted_service_leaves_its_successor_to_be_writte
     core.set_service(service("a", uid="2"))
     (second,) = settle(core)
     assert (second.write, second.outcome.ingress) == (True, first.outcome.ingress)
-    core.written(first.service, first.outcome.ingress)
-    wanted = core.wanted("default/a")
+    core.record_written(first.service, first.outcome.ingress)
+    wanted = core.take_write("default/a")
     assert wanted is not None
     assert wanted[0].metadata.uid == "2"
     write(core, second)
-    assert core.wanted("default/a") is None
+    assert core.take_write("default/a") is None
 
 
 def test_a_class_of_another_implementation_is_left_alone() -> None:
     core = running(SMALL, service("a", ingress=["203.0.113.1"], loadBalancerClass="example.org/x"))
-    assert core.wanted("default/a") is None
+    assert core.take_write("default/a") is None
     assert core.pending == {}
 
 
@@ -389,7 +389,7 @@ def test_what_a_status_showed_before_the_first_address_is_no_contest() -> None:
     core.set_config(SMALL)
     (step,) = settle(core)
     assert (str(step.outcome.address), step.write, step.others) == ("198.18.1.0", True, None)
-    core.written(step.service, step.outcome.ingress)
+    core.record_written(step.service, step.outcome.ingress)
     core.set_service(service("a", ingress=["203.0.113.7"], annotations={"late": "event"}))
     (step,) = settle(core)
     assert (step.write, step.others) == (True, None), "the watch has yet to show the address"

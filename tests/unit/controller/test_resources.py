@@ -58,8 +58,9 @@ class Cluster:
             if step.write:
                 self.writes += 1
                 assert self.writes < 10
-                write = *self.core.wanted(key), self.core.annotations(key)
-                self.core.written(*write)
+                wanted = self.core.take_write(key)
+                write = *wanted, self.core.annotations(key)
+                self.core.record_written(*write)
                 self.core.set_service(patched(*write))
         return self.ips
 

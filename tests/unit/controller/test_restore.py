@@ -104,11 +104,13 @@ def test_a_write_that_the_restore_dropped_before_the_watch_showed_it_is_repeated
     server.restore(backup)
     server.settle()
     assert server.addresses() == {"web": ""}, "the list shows no difference"
-    assert [server.core.overdue(), server.core.overdue()] == [[], ["default/web"]]
+    assert server.core.take_overdue() == []
+    assert server.core.take_overdue() == ["default/web"]
     server.write("default/web")
     server.settle()
     assert server.addresses() == {"web": A}
-    assert not any(server.core.overdue() for _ in range(50))
+    for _ in range(50):
+        assert not server.core.take_overdue()
 
 
 def test_a_write_that_no_watch_shows_is_repeated_rarely():
@@ -118,7 +120,7 @@ def test_a_write_that_no_watch_shows_is_repeated_rarely():
     server.relist()
     server.work()
     for _ in range(100):
-        for key in server.core.overdue():
+        for key in server.core.take_overdue():
             repeated += 1
             server.write(key)
     assert repeated == 5
@@ -145,7 +147,7 @@ async def test_the_leader_decides_nothing_in_the_middle_of_a_list(monkeypatch):
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(leader._decide, events)
         for each in (service("new"), *others, service("shop", ingress=[A])):
-            leader._service(Mock(), Upserted(each, None))
+            leader._handle_service(Mock(), Upserted(each, None))
             await anyio.lowlevel.cancel_shielded_checkpoint()
         while leader.core.busy:
             await anyio.lowlevel.checkpoint()
@@ -158,9 +160,9 @@ def test_a_restore_ends_the_pause_of_a_contested_status():
     server = Server(LAN, service("web"))
     earlier = server["web"]
     server.put(earlier)
-    leader.contests.seen("default/web", [A], ["203.0.113.1"], 0.0)
+    leader.contests.record_overwrite("default/web", [A], ["203.0.113.1"], 0.0)
     for new, old, contested in ((server["web"], earlier, True), (earlier, server["web"], False)):
-        leader._service(Mock(), Upserted(new, old))
+        leader._handle_service(Mock(), Upserted(new, old))
         assert bool(leader.contests.present(1.0)) == contested
 
 
@@ -194,7 +196,9 @@ def test_any_restore_ends_without_a_duplicate_and_with_nothing_pending(hasty):
         server.revision += rng.choice((0, 1000))
         server.relist(server.work if hasty else lambda: None)
         server.settle()
-        for key in (*server.core.overdue(), *server.core.overdue()):
+        overdue = server.core.take_overdue()
+        overdue += server.core.take_overdue()
+        for key in overdue:
             server.write(key)
         server.settle()
         found = server.addresses()
@@ -211,7 +215,7 @@ def restored_before_our_write(server, address, *, echo=False):
     server.store(service("web"))
     server.relist()
     assert server.core.step().write
-    _, chosen = server.core.wanted("default/web")
+    _, chosen = server.core.take_write("default/web")
     for ingress in [chosen] * echo + [service(ingress=[address]).status.load_balancer.ingress]:
         server.store(patched(server["web"], ingress, {}))
         server.relist()

@@ -27,9 +27,9 @@ def test_a_key_added_while_it_is_worked_on_comes_again(queue: WorkQueue) -> None
     assert queue.take(0.0) == "a"
     queue.add("a")
     assert queue.take(0.0) is None
-    queue.done("a")
+    queue.record_success("a")
     assert queue.take(0.0) == "a"
-    queue.done("a")
+    queue.record_success("a")
     assert len(queue) == 0
 
 
@@ -39,13 +39,13 @@ def test_a_failing_key_waits_longer_each_time_and_holds_up_no_other(queue: WorkQ
     queue.add("bad")
     for _ in range(12):
         assert queue.take(now) == "bad"
-        delay = queue.failed("bad", now, everything=False)
+        delay = queue.record_failure("bad", now, everything=False)
         ceilings.append(delay)
         assert queue.next_deadline() == pytest.approx(now + delay)
         assert queue.take(now + delay * 0.99) is None or delay == 0
         queue.add("good")
         assert queue.take(now) == "good"
-        queue.done("good")
+        queue.record_success("good")
         now += delay
     assert max(ceilings[:3]) <= 0.2
     assert max(ceilings) > 5
@@ -55,10 +55,10 @@ def test_a_failing_key_waits_longer_each_time_and_holds_up_no_other(queue: WorkQ
 def test_an_added_key_is_due_at_once(queue: WorkQueue) -> None:
     queue.add("a")
     queue.take(0.0)
-    queue.failed("a", 0.0, everything=False, retry_after_s=60.0)
+    queue.record_failure("a", 0.0, everything=False, retry_after_s=60.0)
     queue.add("a")
     assert queue.take(0.0) == "a"
-    queue.done("a")
+    queue.record_success("a")
     assert queue.take(100.0) is None
     assert queue.next_deadline() is None
 
@@ -67,9 +67,9 @@ def test_a_server_away_pauses_everything(queue: WorkQueue) -> None:
     for key in "abc":
         queue.add(key)
     assert [queue.take(5.0), queue.take(5.0)] == ["a", "b"]
-    delay = queue.failed("a", 5.0, everything=True, retry_after_s=2.0)
+    delay = queue.record_failure("a", 5.0, everything=True, retry_after_s=2.0)
     assert delay >= 2.0
-    assert queue.failed("b", 5.0, everything=True) == delay
+    assert queue.record_failure("b", 5.0, everything=True) == delay
     assert queue.take(5.0 + delay * 0.9) is None
     assert queue.next_deadline() == 5.0 + delay
     assert {queue.take(5.0 + delay) for _ in range(3)} == {"a", "b", "c"}
@@ -79,8 +79,8 @@ def test_a_success_ends_the_pause(queue: WorkQueue) -> None:
     for key in "ab":
         queue.add(key)
         queue.take(0.0)
-    queue.failed("a", 0.0, everything=True, retry_after_s=9.0)
-    queue.done("b")
+    queue.record_failure("a", 0.0, everything=True, retry_after_s=9.0)
+    queue.record_success("b")
     assert queue.take(0.0) == "a"
 
 
@@ -88,7 +88,7 @@ def test_a_key_that_met_a_dead_server_goes_behind_the_others(queue: WorkQueue) -
     for key in "ab":
         queue.add(key)
     assert queue.take(0.0) == "a"
-    delay = queue.failed("a", 0.0, everything=True)
+    delay = queue.record_failure("a", 0.0, everything=True)
     assert queue.take(delay) == "b"
     assert queue.take(delay) == "a"
 
@@ -99,7 +99,7 @@ def test_a_key_for_later_waits_and_one_that_is_due_earlier_stays_so(queue: WorkQ
     assert (queue.take(59.0), queue.next_deadline(), len(queue)) == (None, 60.0, 1)
     assert queue.take(60.0) == "a"
     queue.add_later("a", 120.0)
-    queue.done("a")
+    queue.record_success("a")
     assert queue.take(119.0) is None
     queue.add("a")
     assert queue.take(119.0) == "a", "something else changed"

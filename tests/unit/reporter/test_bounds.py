@@ -103,7 +103,7 @@ def test_a_pod_of_another_namespace_is_not_a_services_other_endpoint():
 
 def test_a_namespace_that_is_costly_to_plan_waits_alone():
     limits = Throttle()
-    limits.planned("costly", throttle.STEPS + throttle.STEPS_PER_S, 0.0)
+    limits.charge_planning("costly", throttle.STEPS + throttle.STEPS_PER_S, 0.0)
     assert limits.by_priority(["costly", "other"], 0.9) == ["other"]
     assert limits.by_priority(["costly", "other"], 1.1) == ["costly", "other"]
 
@@ -112,7 +112,7 @@ def test_all_namespaces_together_have_a_limit_too():
     limits = Throttle()
     sent = 0
     while limits.is_open(0.0):
-        limits.sent(unmark(moved(OTHER, f"n{sent}")), 0.0)
+        limits.record_sent(unmark(moved(OTHER, f"n{sent}")), 0.0)
         sent += 1
     assert sent == pytest.approx(throttle.SHARES * throttle.BURST, abs=1)
 
@@ -123,11 +123,12 @@ def test_many_pods_of_one_namespace_take_neither_the_search_nor_the_known_places
     known = view_of([*crowd, foreign], [piece("s-1", *crowd), moved(piece("s-1", foreign), "e")])
     probes = Probes(known, 7472, random.Random(1))
     probes.set_nodes({"n1": "node"})
-    first = probes.routine((), 0.0)
+    first = probes.take_routine_probes((), 0.0)
     assert len(first) == 1 + SEARCHED_PODS
     for probe in sorted(first, key=lambda each: each.group):
         probes.receive_answer(probe, 0.1)
-    assert sorted(each.group for each in probes.of_suspect("n1")) == ["", *"d" * KNOWN_PODS, "e"]
+    taken = probes.take_suspect_probes("n1")
+    assert sorted(each.group for each in taken) == ["", *"d" * KNOWN_PODS, "e"]
 
 
 @pytest.mark.system

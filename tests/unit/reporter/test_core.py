@@ -269,7 +269,8 @@ def test_a_namespace_without_work_is_planned_again_when_it_changes(name):
     bench.change("n2")
     bench.run(0)
     steps = bench.core.view.steps
-    assert (bench.core.take_write(bench.now), bench.core.view.steps) == (None, steps)
+    assert bench.core.take_write(bench.now) is None
+    assert bench.core.view.steps == steps
     bench.put(before)
     assert bench.write(0)
 

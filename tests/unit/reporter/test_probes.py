@@ -48,14 +48,15 @@ class Node(Bench):
         found = {}
         for step in range(steps):
             self.now += RETRY_S
-            for probe in self.probes.routine((), self.now):
+            for probe in self.probes.take_routine_probes((), self.now):
                 found.setdefault(step, []).append(probe.address)
                 if answer := answers.get(probe.address, default):
                     self.probes.receive_answer(probe, self.now + RETRY_S / 4, answer)
         return found
 
     def targets(self):
-        return sorted(each.address for each in self.probes.of_suspect("n1") if each.pod)
+        taken = self.probes.take_suspect_probes("n1")
+        return sorted(each.address for each in taken if each.pod)
 
 
 def pauses(rounds):
@@ -194,14 +195,14 @@ def test_which_changes_bring_the_next_probes_forward(change, early):
     node.add_slice("early", "b", uids="late")
     node.rounds()
     change(node)
-    assert node.probes.routine((), node.now + RETRY_S / 2) == []
+    assert node.probes.take_routine_probes((), node.now + RETRY_S / 2) == []
     assert list(node.rounds(5)) == [0] * early
 
 
 def test_a_node_with_a_new_address_must_answer_there():
     node = Node("a")
     node.rounds()
-    late = node.probes.of_suspect("n1")[0]
+    late = node.probes.take_suspect_probes("n1")[0]
     node.probes.set_nodes({"n1": "new"})
     for probe in late, late._replace(node="gone"):
         node.probes.receive_answer(probe, node.now)
@@ -216,7 +217,8 @@ def test_each_address_is_probed_at_a_tcp_port_of_its_family():
     node.add_slice("udp", "a", port=53, ports=())
     assert node.targets() == ["a"]
     node.add_slice("six", "a", address_type="IPv6", port=86)
-    assert {(each.address, each.port) for each in node.probes.of_suspect("n1") if each.pod} == {
+    taken = node.probes.take_suspect_probes("n1")
+    assert {(each.address, each.port) for each in taken if each.pod} == {
         ("a", 80),
         ("a::", 86),
     }
@@ -234,7 +236,7 @@ def test_spared_pods_with_host_network_are_probed_only_for_want_of_others():
 def test_the_round_trip_is_that_of_the_first_answer_to_a_recent_routine_probe():
     probes = Node().probes
     for at, delays in (100.0, [RETRY_S / 4, RETRY_S / 2]), (200.0, [2 * RETRY_S]):
-        (probe,) = probes.routine((), at)
+        (probe,) = probes.take_routine_probes((), at)
         for delay_s in delays:
             probes.receive_answer(probe, at + delay_s)
         assert probes.round_trip_s("n1") == RETRY_S / 4
@@ -243,7 +245,8 @@ def test_the_round_trip_is_that_of_the_first_answer_to_a_recent_routine_probe():
 def test_many_nodes_take_turns():
     probes = Node().probes
     probes.set_nodes({str(number): "a" for number in range(2 * NODES_AT_ONCE)})
-    first, second = ({*probes.routine((), at)} for at in (0.0, ROUTINE_S))
+    first = set(probes.take_routine_probes((), 0.0))
+    second = set(probes.take_routine_probes((), ROUTINE_S))
     assert len(first) == len(second - first) == NODES_AT_ONCE
     assert probes.unreachable(["1", "2"]) == (["1", "2"], [])
 

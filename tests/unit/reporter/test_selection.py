@@ -128,4 +128,5 @@ def test_pods_with_volumes_and_opted_out_ones_get_no_probe():
     ]
     probes = Probes(view_of(pods, [piece("s-1", *pods)]), 7472, random.Random(1))
     probes.set_nodes({"n1": "node"})
-    assert sorted(probe.pod for probe in probes.routine((), 0.0)) == ["", "a", "daemon", "host"]
+    taken = probes.take_routine_probes((), 0.0)
+    assert sorted(probe.pod for probe in taken) == ["", "a", "daemon", "host"]

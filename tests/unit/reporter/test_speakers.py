@@ -86,9 +86,9 @@ def test_new_nodes_and_addresses_apply_to_the_answers_so_far():
         tell(speakers, name, names[:2])
     speakers.set_nodes(dict.fromkeys(names[:3], "new"))
     tell(speakers, "n5", names)
-    speakers.failed(Ask("n4", "a", 1.0), "gone", 1.1)
+    speakers.record_failure(Ask("n4", "a", 1.0), "gone", 1.1)
     assert (speakers.count_credible(), sorted(speakers.followed)) == (2, names[:3])
-    assert speakers.ask(["n1"], 2.0) == [Ask("n1", "new", 2.0)]
+    assert speakers.take_asks(["n1"], 2.0) == [Ask("n1", "new", 2.0)]
 
 
 @pytest.mark.parametrize("fault", ["accused", "failed", "cut off"])
@@ -100,7 +100,7 @@ def test_a_faulty_speaker_is_replaced_by_one_whose_old_answer_does_not_count(fau
     tell(speakers, witness, names)
     assert speakers.follow(1.1) == []
     if fault == "failed":
-        speakers.failed(Ask(faulty, "a", 1.0), "refused", 1.1)
+        speakers.record_failure(Ask(faulty, "a", 1.0), "refused", 1.1)
     else:
         tell(speakers, *((witness, names, [faulty]) if fault == "accused" else (faulty, [faulty])))
     assert speakers.follow(2.0) == [Ask(spare, "a", 2.0, "")]
@@ -108,20 +108,22 @@ def test_a_faulty_speaker_is_replaced_by_one_whose_old_answer_does_not_count(fau
 
 
 def test_polls_and_other_requests_are_paced_separately(speakers):
-    (ask,) = speakers.ask(["n1"], 1.0)
-    speakers.failed(ask, "refused", 1.0)
-    assert (speakers.ask(["n1"], 1.0 + OVERDUE_S / 2), speakers.next_poll()) == ([], math.inf)
+    (ask,) = speakers.take_asks(["n1"], 1.0)
+    speakers.record_failure(ask, "refused", 1.0)
+    assert speakers.take_asks(["n1"], 1.0 + OVERDUE_S / 2) == []
+    assert speakers.next_poll() == math.inf
     now = 1.0 + OVERDUE_S
-    (ask,) = speakers.ask(["n1"], now)
+    (ask,) = speakers.take_asks(["n1"], now)
     speakers.receive_member_list(ask, member_list("n1"), now)
-    assert (speakers.ask(["n1"], now), speakers.next_poll()) == ([ask], math.inf)
-    speakers.failed(Ask("n1", "a1", 0.0, ""), "late", now)
+    assert speakers.take_asks(["n1"], now) == [ask]
+    assert speakers.next_poll() == math.inf
+    speakers.record_failure(Ask("n1", "a1", 0.0, ""), "late", now)
     assert ("n1" in speakers.silent(), speakers.next_poll()) == (False, now + RETRY_S)
     now += RETRY_S
     (poll,) = speakers.follow(now)
     speakers.receive_member_list(poll, member_list("n1"), now)
     assert speakers.next_poll() == now + GAP_S
-    speakers.failed(poll, "refused", now)
+    speakers.record_failure(poll, "refused", now)
     assert speakers.silent()["n1"] == "refused"
 
 

@@ -52,7 +52,7 @@ async def test_a_conflict_shows_in_the_state_until_the_membership_changes(monkey
 
     async def search():
         repairs.changed()
-        return await repairs.next(lambda: ["default/web"])
+        return await repairs.take_due(lambda: ["default/web"])
 
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(writer.run, came)

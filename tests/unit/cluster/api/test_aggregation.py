@@ -52,7 +52,7 @@ def test_first_occurrence_is_a_whole_event() -> None:
     assert (event.type, event.reason, event.message, event.count) == ("Normal", "nodeAssigned", "m", 1)
     assert (event.source.component, event.source.host) == ("metallb-speaker", "n1")
     assert (event.first_timestamp, event.last_timestamp) == ("t0", "t0")
-    q.done(post, START)
+    q.record_success(post, START)
     assert not q
 
 
@@ -64,7 +64,7 @@ def test_repeats_become_counts() -> None:
     first = q.take(START)
     assert isinstance(first, Create)
     assert (first.event.count, first.event.first_timestamp, first.event.last_timestamp) == (3, "t0", "t2")
-    q.done(first, START)
+    q.record_success(first, START)
     add(q, now=START + 1, wall="t3")
     again = q.take(START + 1)
     assert isinstance(again, Patch)
@@ -89,9 +89,9 @@ def test_one_that_fails_lets_the_others_go_first() -> None:
         assert isinstance(post, Create)
         names.append(post.event.involved_object.name)
         if names[-1] == "stuck":
-            q.failed(post)
+            q.record_failure(post)
         else:
-            q.done(post, START)
+            q.record_success(post, START)
     assert names == ["stuck", "web", "stuck"]
 
 
@@ -102,16 +102,16 @@ def test_what_happens_during_a_post_is_not_lost() -> None:
     assert post is not None
     add(q)
     add(q)
-    q.done(post, START)
+    q.record_success(post, START)
     again = q.take(START)
     assert isinstance(again, Patch)
     assert again.repeat.count == 3
     add(q)
-    q.done(again, START)
+    q.record_success(again, START)
     last = q.take(START)
     assert isinstance(last, Patch)
     assert last.repeat.count == 4
-    q.done(last, START)
+    q.record_success(last, START)
     assert not q
 
 
@@ -120,14 +120,14 @@ def test_event_that_the_server_forgot_is_created_anew() -> None:
     add(q)
     first = q.take(START)
     assert first is not None
-    q.done(first, START)
+    q.record_success(first, START)
     add(q)
     patch = q.take(START)
     assert isinstance(patch, Patch)
-    q.refused(patch)
+    q.record_refusal(patch)
     create = q.take(START)
     assert isinstance(create, Create)
-    q.done(create, START)
+    q.record_success(create, START)
     add(q, now=START + KNOWN_FOR_S + 1)
     assert isinstance(q.take(START + KNOWN_FOR_S + 1), Create)
     assert q.dropped == 0
@@ -139,7 +139,7 @@ def test_refused_event_is_dropped_and_counted() -> None:
     add(q)
     post = q.take(START)
     assert post is not None
-    q.refused(post)
+    q.record_refusal(post)
     assert not q
     assert q.dropped == 2
 
@@ -184,7 +184,7 @@ def test_no_reason_takes_anothers_place() -> None:
     for _ in range(3):
         post = q.take(START)
         assert isinstance(post, Create)
-        q.done(post, START)
+        q.record_success(post, START)
         posted.append(post.event.reason)
     assert set(posted) == {"foreignAnswer", "other", "nodeAssigned"}, "in turn"
 
@@ -201,7 +201,7 @@ def test_posts_are_spread_over_time() -> None:
             assert 0 < q.ready_in(now) <= 1 / RATE + 1e-9
             now += q.ready_in(now) + 1e-9
         else:
-            q.done(post, now)
+            q.record_success(post, now)
             posted += 1
     assert posted == MAX_PENDING
     assert now - START > (MAX_PENDING - BURST) / RATE - 1
@@ -218,7 +218,7 @@ def test_one_event_for_each_of_3000_services_is_there_within_five_minutes() -> N
             now += q.ready_in(now) + 1e-9
         else:
             now += 0.02
-            q.done(post, now)
+            q.record_success(post, now)
     assert q.dropped == 0
     assert now - START < 300
 
@@ -244,7 +244,7 @@ def test_memory_of_events_is_bounded() -> None:
         add(q, name=f"s{number}", now=now)
         post = q.take(now)
         assert post is not None
-        q.done(post, now)
+        q.record_success(post, now)
     (share,) = q._shares.values()
     assert len(share.known) == MAX_KNOWN
     assert len(share.objects) == MAX_KNOWN
@@ -271,6 +271,6 @@ def test_what_is_kept_of_ever_new_objects_expires() -> None:
     for minute in range(300):
         now = START + 60 * minute
         add(q, f"web-{minute}", now=now)
-        q.done(q.take(now), now)
+        q.record_success(q.take(now), now)
     (share,) = q._shares.values()
     assert (len(share.known), len(share.objects)) == (KNOWN_FOR_S // 60, 5)

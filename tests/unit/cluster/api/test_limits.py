@@ -23,9 +23,9 @@ def test_a_bucket_of_three_tokens_that_gains_four_a_second(full_at, then_full_at
 @pytest.mark.parametrize(("answers", "apart_s"), [(0, 0.05), (3, 0.0256), (4, 0)])
 def test_requests_are_no_longer_kept_apart_four_answers_after_a_429(answers, apart_s):
     throttle = RequestThrottle()
-    throttle.refused(0, 0, 0)
+    throttle.slow_down(0, 0, 0)
     for _ in range(answers):
-        throttle.answered()
+        throttle.speed_up()
     assert [throttle.reserve(10), throttle.reserve(10)] == pytest.approx([0, apart_s])
 
 
@@ -42,7 +42,7 @@ def post(queue, name, now):
     """Add and post an Event. Returns whether that took a Create or a Patch."""
     add(queue, name, now=now)
     request = queue.take(now)
-    queue.done(request, now)
+    queue.record_success(request, now)
     return type(request)
 
 
@@ -96,7 +96,7 @@ def test_an_event_may_expire_while_it_is_patched(queue):
     add(queue, "web", now=3599)
     request = queue.take(3599)
     assert isinstance(request, Patch)
-    queue.done(request, 3600)
+    queue.record_success(request, 3600)
     assert post(queue, "web", 3600) is Create
 
 

@@ -29,9 +29,9 @@ def asked(seconds: float, *, callers: int, taken_a_second: float, retry_after_s:
         if budget >= 1:
             budget -= 1
             taken += 1
-            pace.answered()
+            pace.speed_up()
         else:
-            pace.refused(now, answer, retry_after_s)
+            pace.slow_down(now, answer, retry_after_s)
         heapq.heappush(waiting, (answer + pace.reserve(answer), caller))
     return sent, taken
 
@@ -56,17 +56,17 @@ def test_a_server_that_refuses_everything_is_asked_less_and_less() -> None:
 
 def test_retry_after_counts_for_all_within_reason() -> None:
     pace = RequestThrottle()
-    pace.refused(0.0, 1.0, 7.0)
+    pace.slow_down(0.0, 1.0, 7.0)
     assert pace.reserve(2.0) == 6.0
-    pace.refused(0.0, 1.0, 99_999.0)
+    pace.slow_down(0.0, 1.0, 99_999.0)
     assert pace.reserve(1.0) <= MAX_RETRY_AFTER_S + LONGEST_S
 
 
 def test_full_speed_returns() -> None:
     pace = RequestThrottle()
     for second in range(20):
-        pace.refused(float(second), second + 0.5, 0.0)
+        pace.slow_down(float(second), second + 0.5, 0.0)
     for _ in range(40):
-        pace.answered()
+        pace.speed_up()
     pace.reserve(1000.0)
     assert pace.reserve(1000.0) == 0.0

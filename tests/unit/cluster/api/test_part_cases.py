@@ -230,7 +230,7 @@ def test_events_take_turns_by_reason_and_lost_ones_are_named_once():
 
     def post(now):
         taken = queue.take(now)
-        queue.done(taken, now)
+        queue.record_success(taken, now)
         return f"{type(taken).__name__} {taken.key[2]}"
 
     for name, reason in ("ax", "bx", "cy"):

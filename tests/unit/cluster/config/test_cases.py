@@ -191,7 +191,7 @@ WRONG = {
 
 @pytest.mark.parametrize("case", WRONG)
 def test_resources_at_their_limits(case):
-    verdict = sources(*WRONG[case]).verdict()
+    verdict = sources(*WRONG[case]).validate_resources()
     for title, found in (("error:", verdict.errors), ("remark:", verdict.remarks)):
         record(*(f"{title} {finding.kind.name} {finding.name}: {finding.text}" for finding in found))
 
@@ -211,7 +211,7 @@ def test_resources_at_their_limits(case):
     ],
 )
 def test_the_timers_of_a_peer_at_their_limits(field, value, valid):
-    errors = sources(peer(f"{field}: {value}")).verdict().errors
+    errors = sources(peer(f"{field}: {value}")).validate_resources().errors
     assert [error.text.partition(":")[0] for error in errors] == ([] if valid else [f"spec.{field}"])
 
 
@@ -219,7 +219,7 @@ def test_the_timers_of_a_peer_at_their_limits(field, value, valid):
     ("prefix", "valid"), [("a" * 253, True), ("a." * 127 + "a", False)], ids=["253", "255"]
 )
 def test_the_prefix_of_a_label_has_at_most_253_characters(prefix, valid):
-    errors = sources(l2(f"nodeSelectors: [{{matchLabels: {{{prefix}/b: ''}}}}]")).verdict().errors
+    errors = sources(l2(f"nodeSelectors: [{{matchLabels: {{{prefix}/b: ''}}}}]")).validate_resources().errors
     assert ["must be a label name" in error.text for error in errors] == ([] if valid else [True])
 
 
@@ -231,7 +231,7 @@ def test_all_pools_together_have_a_limit_of_prefixes(sizes, refused, monkeypatch
         pool(name=name, addresses=", ".join(f"198.18.{ord(name)}.{2 * each}/32" for each in range(size)))
         for name, size in zip("ab", sizes, strict=False)
     )
-    errors = sources(*pools).verdict().errors
+    errors = sources(*pools).validate_resources().errors
     assert [(each.name, each.text) for each in errors] == [
         (name, "spec.addresses: all pools together must make at most 4 CIDRs") for name in refused
     ]

@@ -295,9 +295,10 @@ def verdict_text(found):
 def described(made):
     """Yield the state of the configuration, line by line."""
     needs = {"Secrets": made.needs_secrets, "Nodes": made.needs_nodes, "the saved copy": made.needs_stored}
-    reading = made.reading()
+    reading = made.update_reading()
     found = reading.found
-    errors = [f"{error.kind.name} {error.name}: {error.text}" for error in made.verdict().errors]
+    verdict = made.validate_resources()
+    errors = [f"{error.kind.name} {error.name}: {error.text}" for error in verdict.errors]
     yield f"{reading.source}: {verdict_text(found)}"
     yield from (f"needs {what}" for what, needed in needs.items() if needed)
     yield from (f"note: {note}" for note in (reading.unused, made.stored_error) if note)
@@ -341,4 +342,5 @@ def test_a_saved_pool_gives_out_addresses_only_while_the_live_one_has_them_all(l
     made = Sources()
     put(pool(addresses=live), BROKEN, l2())(made)
     saved(pool(addresses="198.18.1.0/24, 198.18.2.0/24"), l2())(made)
-    assert [found.auto_assign for found in made.reading().found.rest.pools] == [automatic]
+    reading = made.update_reading()
+    assert [found.auto_assign for found in reading.found.rest.pools] == [automatic]

@@ -21,7 +21,7 @@ WORKING = (
 
 
 def applied(made):
-    return applicable(made.verdict().found)
+    return applicable(made.validate_resources().found)
 
 
 def routes(made):
@@ -47,7 +47,7 @@ def test_what_works_keeps_its_last_good_state(change):
     made = sources(*WORKING)
     before = applied(made)
     for _ in range(2):
-        assert sources(change, into=made).verdict().errors
+        assert sources(change, into=made).validate_resources().errors
         assert (applied(made).pools, applied(made).peers) == (before.pools, before.peers)
         made.set_secret("unrelated", None)
 
@@ -102,7 +102,7 @@ def test_a_last_good_aggregate_never_covers_new_addresses(addresses, kept):
 def test_an_invalid_pool_refuses_everything_and_is_named_first():
     made = sources(peer("bfdProfile: later"), pool(), l2("ipAddressPools: [a, a]"))
     assert applied(made) is None
-    assert made.verdict().found.error.startswith("L2Advertisement a: ")
+    assert made.validate_resources().found.error.startswith("L2Advertisement a: ")
 
 
 @pytest.mark.parametrize(
@@ -110,10 +110,10 @@ def test_an_invalid_pool_refuses_everything_and_is_named_first():
 )
 def test_a_conflict_needs_a_node_that_gets_both(pair):
     made = sources(pool(), *pair)
-    assert made.verdict().needs_nodes
+    assert made.validate_resources().needs_nodes
     for rack, errors in (("z", 0), ("a", 2)):
         assert made.set_node("n1", Node(ObjectMeta(labels={"rack": rack})))
-        assert len(made.verdict().errors) == errors
+        assert len(made.validate_resources().errors) == errors
     config = applied(made)
     assert [each.name for each in config.peers] == ["b"] or routes(made) == {"a": [1]}, (
         "the one for all nodes stays"
@@ -122,4 +122,5 @@ def test_a_conflict_needs_a_node_that_gets_both(pair):
 
 def test_one_router_may_be_reached_from_two_source_addresses():
     made = sources(peer("sourceAddress: 198.18.0.11"), peer("sourceAddress: 198.18.0.12", "b"))
-    assert (len(applied(made).peers), made.verdict().errors) == (2, ())
+    verdict = made.validate_resources()
+    assert (len(applied(made).peers), verdict.errors) == (2, ())

@@ -34,7 +34,7 @@ def started(copy, *live, using=None, of_class=None, lb_class=""):
 
 
 def applied(made):
-    return applicable(made.reading().found)
+    return applicable(made.update_reading().found)
 
 
 @pytest.mark.parametrize(
@@ -48,9 +48,9 @@ def applied(made):
 )
 def test_a_start_has_the_last_valid_pools_and_the_live_error(live):
     made = started(stored(A, ALL), *live, using="198.18.1.200")
-    reading = made.reading()
+    reading = made.update_reading()
     assert applicable(reading.found) == config(A, ALL)
-    assert reading.found.error == sources(*live).reading().found.error
+    assert reading.found.error == sources(*live).update_reading().found.error
     assert reading.valid is None
 
 
@@ -67,20 +67,24 @@ def test_only_objects_whose_uid_still_exists_count():
     own = with_uid(l2("ipAddressPools: [b]", "b"))
     assert applied(started(stored(A, B, ALL, own), A, ALL, OVERLAP)) == config(A, ALL)
     reinstalled = [with_uid(each, "anew") for each in (A, ALL, OVERLAP)]
-    assert started(stored(A, ALL), *reinstalled).reading() == sources(*reinstalled).reading()
+    assert started(stored(A, ALL), *reinstalled).update_reading() == sources(*reinstalled).update_reading()
 
 
 def test_a_pool_that_was_recreated_between_two_lists_is_stored_again():
     made = sources(A, ALL)
     again = msgspec.convert(with_uid(A, "anew"), Resource)
     assert made.set_resource(POOL, "a", again)
-    assert made.reading().valid.pools[0].metadata.uid == again.metadata.uid
+    assert made.update_reading().valid.pools[0].metadata.uid == again.metadata.uid
     assert not made.set_resource(POOL, "a", again)
 
 
 def test_without_an_advertisement_that_running_speakers_have_the_copy_is_only_a_fallback():
     broken = with_uid(pool(addresses="198.18.1.0/24, x"))
-    found = started(stored(A, ALL, with_uid(l2(RACK, "b"))), broken, ALL, using="198.18.1.5").reading().found
+    found = (
+        started(stored(A, ALL, with_uid(l2(RACK, "b"))), broken, ALL, using="198.18.1.5")
+        .update_reading()
+        .found
+    )
     assert (applicable(found), found.rest) == (None, config(A, ALL))
 
 
@@ -96,7 +100,7 @@ def test_without_an_advertisement_that_running_speakers_have_the_copy_is_only_a_
 )
 def test_a_copy_from_before_a_rollback_changes_nothing(copy, live):
     live = (*live, with_uid(pool(name="c", addresses="x")))
-    assert started(copy, *live, using="198.18.1.5").reading() == sources(*live).reading()
+    assert started(copy, *live, using="198.18.1.5").update_reading() == sources(*live).update_reading()
 
 
 @pytest.mark.parametrize("b", [B, with_uid(pool(name="b", addresses="x"))], ids=["valid", "invalid"])
@@ -109,7 +113,7 @@ def test_a_renamed_pool_in_use_makes_the_copy_only_a_fallback(b):
         "status": {"loadBalancer": {"ingress": [{"ip": "198.18.2.5"}]}},
     }
     made.set_service("other", msgspec.convert(other, Service))
-    found = made.reading().found
+    found = made.update_reading().found
     assert applicable(found) is None
     assert found.rest.pool_of(ip_address("198.18.2.5")).protocols == {"layer2"}
 
@@ -159,12 +163,12 @@ GOOD = stored(A, ALL)["data"]["resources.json"]
 def test_a_damaged_copy_counts_as_none(text):
     made = started({"data": {"resources.json": text}}, A, ALL, OVERLAP)
     assert made.stored_error.startswith("ConfigMap vipring-last-valid: ")
-    assert made.reading() == sources(A, ALL, OVERLAP).reading()
+    assert made.update_reading() == sources(A, ALL, OVERLAP).update_reading()
 
 
 def test_neither_passwords_nor_foreign_annotations_are_stored():
     noted = pool(annotations={"vipring.io/ping": "true", "example.org/token": "hush"}, labels={"zone": "x"})
-    text = encoded(sources(noted, peer("password: hush, bfdProfile: later")).reading().valid)
+    text = encoded(sources(noted, peer("password: hush, bfdProfile: later")).update_reading().valid)
     assert "hush" not in text
     assert "vipring.io/ping" in text
     assert "zone" in text
@@ -197,11 +201,11 @@ HOPS = "198.18.0.10/24"
 def test_a_running_process_keeps_the_last_good_value_of_an_annotation(make, key, good, bad):
     plain = pool(), l2(), peer()
     made = sources(*plain, make(annotations={key: good}))
-    before = made.reading()
+    before = made.update_reading()
     assert not before.found.ignored
     assert before.found != config(*plain)
     for text in (bad, f"{bad}!"):
-        after = sources(make(annotations={key: text}), into=made).reading()
+        after = sources(make(annotations={key: text}), into=made).update_reading()
         assert (after.found.pools, after.found.peers) == (before.found.pools, before.found.peers)
         assert len(after.found.ignored) == 1
         assert after.valid == before.valid, "the stored copy keeps it too"
@@ -218,7 +222,7 @@ def test_a_running_process_keeps_the_last_good_next_hops_of_a_config_map():
             "data": {"config": "peers: [{my-asn: 64512, peer-asn: 64500, peer-address: 198.18.0.1}]"},
         }
         made.set_config_map(msgspec.convert(tree, ConfigMap))
-        return made.reading().found
+        return made.update_reading().found
 
     before = read(HOPS)
     assert before.peers[0].next_hops is not None

@@ -15,7 +15,7 @@ def applied(*steps):
     """The configuration of a process that has read the objects of each step in turn."""
     made = sources()
     for trees in steps:
-        found = applicable(sources(*trees, into=made).verdict().found)
+        found = applicable(sources(*trees, into=made).validate_resources().found)
     return found
 
 
@@ -35,12 +35,17 @@ def routers(found):
 def test_a_selector_without_nodes_causes_no_conflict_but_keeps_the_nodes_watched(pair):
     made = sources(*pair)
     made.set_node("n1", Node(ObjectMeta(labels={"rack": "z"})))
-    assert (made.verdict().errors, made.verdict().needs_nodes) == ((), True)
+    verdict = made.validate_resources()
+    assert (verdict.errors, verdict.needs_nodes) == ((), True)
 
 
 def test_peers_conflict_through_any_of_their_node_selectors():
     two_racks = peer("nodeSelectors: [{matchLabels: {rack: z}}, {matchLabels: {rack: a}}]")
-    assert [each.name for each in sources(two_racks, peer(RACK, "b")).verdict().errors] == ["b", "a"]
+    verdict = sources(two_racks, peer(RACK, "b")).validate_resources()
+    assert [each.name for each in verdict.errors] == [
+        "b",
+        "a",
+    ]
 
 
 def test_a_peer_in_the_cluster_wins_a_conflict_with_one_from_a_file():

@@ -14,7 +14,8 @@ SEE = "docs/resources-fields.md lists all fields"
 
 
 def errors(*trees):
-    return [each.text for each in sources(*trees).verdict().errors]
+    verdict = sources(*trees).validate_resources()
+    return [each.text for each in verdict.errors]
 
 
 def test_an_unknown_nested_field_is_reported_with_its_path():

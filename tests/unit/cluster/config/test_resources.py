@@ -32,7 +32,7 @@ IN_RACK = (Selector((("rack", "a"),)),)
 
 @pytest.mark.parametrize("case", WRONG, ids=str)
 def test_each_error_names_object_field_and_rule_and_is_in_the_manual(case):
-    found = sources(*case.objects).verdict().found
+    found = sources(*case.objects).validate_resources().found
     last = case.objects[-1]
     assert isinstance(found, Refusal)
     assert found.error.startswith(f"{last['kind']} {last['metadata']['name']}: {case.field}: ")
@@ -152,7 +152,7 @@ def test_both_objects_of_a_conflict_are_told_and_the_older_one_is_in_the_rest():
     verdict = sources(
         pool(creationTimestamp="2026-02-01T00:00:00Z"),
         pool(name="b", creationTimestamp="2026-01-01T00:00:00Z"),
-    ).verdict()
+    ).validate_resources()
     assert [each.name for each in verdict.errors] == ["a", "b"]
     assert [each.name for each in verdict.found.rest.pools] == ["b"]
 

@@ -100,9 +100,9 @@ def test_the_table_has_every_field():
 def test_an_edit_of_a_bgp_peer_changes_its_own_field_and_no_other(name):
     for first, second in similar_specs(name):
         made = sources(*OTHER_OBJECTS, bgp_peer("a", first))
-        before = made.reading().found
+        before = made.update_reading().found
         sources(bgp_peer("a", second), into=made)
-        after = made.reading().found
+        after = made.update_reading().found
 
         assert differing_fields(*before.peers, *after.peers) == FIELDS[name].reaches, (first, second)
         assert (before == after) == (not FIELDS[name].reaches), "a speaker applies only what differs"
@@ -111,7 +111,7 @@ def test_an_edit_of_a_bgp_peer_changes_its_own_field_and_no_other(name):
 @pytest.mark.parametrize("name", FIELDS)
 def test_two_bgp_peers_conflict_unless_they_are_at_different_places(name):
     for first, second in similar_specs(name):
-        verdict = sources(*OTHER_OBJECTS, bgp_peer("a", first), bgp_peer("b", second)).verdict()
+        verdict = sources(*OTHER_OBJECTS, bgp_peer("a", first), bgp_peer("b", second)).validate_resources()
         if name in OF_THE_PLACE:
             assert not verdict.errors
             assert differing_fields(*verdict.found.peers) == {"name", *FIELDS[name].reaches}

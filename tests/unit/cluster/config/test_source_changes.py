@@ -39,7 +39,7 @@ def two_sources(*in_use):
     made.set_config_map(written())
     for address in in_use:
         made.set_service(address, using(address))
-    made.reading()
+    made.update_reading()
     return made
 
 
@@ -51,27 +51,27 @@ def started(copy, *live):
 
 def test_a_config_map_that_gains_the_addresses_in_use_comes_into_force():
     made = two_sources(NEW)
-    assert made.source() == "resources"
+    assert made.select_source() == "resources"
     made.set_config_map(written("198.18.3.0/24"))
-    assert made.source() == "configmap"
+    assert made.select_source() == "configmap"
 
 
 def test_a_pool_that_loses_the_addresses_in_use_goes_out_of_force():
     made = two_sources(NEW)
-    assert sources(pool(addresses="198.18.2.0/24"), into=made).source() == "configmap"
+    assert sources(pool(addresses="198.18.2.0/24"), into=made).select_source() == "configmap"
 
 
 def test_a_service_that_is_deleted_between_a_change_and_the_next_reading_no_longer_counts():
     made = two_sources(OLD, NEW)
     made.set_config_map(written())
     made.set_service(OLD, None)
-    assert made.source() == "resources"
+    assert made.select_source() == "resources"
 
 
 def test_the_config_map_is_in_force_once_the_last_pool_is_deleted():
     made = two_sources(NEW)
     made.set_resource(POOL, "a", None)
-    reading = made.reading()
+    reading = made.update_reading()
     assert (reading.source, [each.name for each in reading.found.pools]) == ("configmap", ["old"])
 
 
@@ -84,29 +84,30 @@ def test_there_is_a_choice_only_while_both_sources_exist():
 def test_a_deleted_config_map_is_forgotten_once_the_resources_are_in_force():
     made = two_sources(BOTH)
     made.set_config_map(None)
-    assert made.reading().source == "resources"
+    assert made.update_reading().source == "resources"
     made.set_service(OLD, using(OLD))
-    assert (made.reading().source, made.both) == ("resources", False)
+    reading = made.update_reading()
+    assert (reading.source, made.both) == ("resources", False)
 
 
 def test_a_deleted_config_map_keeps_an_address_that_is_not_in_the_pool_that_its_service_names():
     made = two_sources()
     made.set_service("web", using(OLD, annotations={"metallb.io/address-pool": "a", FROM_POOL: "a"}))
     made.set_config_map(None)
-    assert made.source() == "configmap"
+    assert made.select_source() == "configmap"
 
 
 def test_a_config_map_does_not_hold_an_address_that_it_avoids():
     made = two_sources("198.18.2.0")
-    assert made.source() == "configmap"
+    assert made.select_source() == "configmap"
     text = "address-pools: [{name: old, protocol: layer2, addresses: [198.18.2.0/24], avoid-buggy-ips: true}]"
     made.set_config_map(ConfigMap(data={"config": text}))
-    assert made.source() == "resources"
+    assert made.select_source() == "resources"
 
 
 def test_services_are_no_news_while_only_resources_exist():
     made = sources(pool())
-    made.reading()
+    made.update_reading()
     assert not made.set_service("web", using(OLD))
 
 
@@ -114,7 +115,8 @@ def test_an_address_from_a_deleted_pool_does_not_block_the_config_map():
     made = Sources()
     made.set_config_map(written())
     made.set_service("web", using(NEW, annotations={FROM_POOL: "a"}))
-    assert [each.name for each in made.reading().found.pools] == ["old"]
+    reading = made.update_reading()
+    assert [each.name for each in reading.found.pools] == ["old"]
     assert not made.set_service("web", None)
 
 
@@ -133,15 +135,16 @@ def test_a_missing_configuration_is_blamed_on_the_source_that_the_user_means(has
     made.has_crds = has_crds
     for each in seen:
         made.set_config_map(each)
-    assert (made.reading().found, made.reading().source) == (MISSING, meant)
+    reading = made.update_reading()
+    assert (reading.found, reading.source) == (MISSING, meant)
 
 
 def test_events_about_the_resources_go_to_the_first_pool_by_name():
-    assert sources(pool(name="b", addresses="198.18.2.0/24"), pool()).reading().about.name == "a"
+    assert sources(pool(name="b", addresses="198.18.2.0/24"), pool()).update_reading().about.name == "a"
 
 
 def test_a_reading_lists_the_advertisements_with_their_pools():
-    found = sources(pool(), l2(), bgp("ipAddressPools: [later]")).reading().advertisements
+    found = sources(pool(), l2(), bgp("ipAddressPools: [later]")).update_reading().advertisements
     assert [(each.advertisement.protocol, each.pools) for each in found] == [
         ("layer2", {"a"}),
         ("bgp", set()),
@@ -150,7 +153,7 @@ def test_a_reading_lists_the_advertisements_with_their_pools():
 
 def test_only_a_process_that_never_had_valid_pools_needs_the_stored_copy():
     running = sources(A)
-    running.reading()
+    running.update_reading()
     assert (sources(A, BROKEN).needs_stored, sources(BROKEN, into=running).needs_stored) == (True, False)
 
 
@@ -197,7 +200,7 @@ def test_any_assigned_address_that_the_copy_lacks_makes_it_outdated(services, ap
     made = started(stored(A, ALL), A, ALL, BROKEN)
     for number, (addresses, annotations) in enumerate(services):
         made.set_service(f"web{number}", using(*addresses, annotations={FROM_POOL: "a", **annotations}))
-    assert applicable(made.reading().found) == (config(A, ALL) if applies else None)
+    assert applicable(made.update_reading().found) == (config(A, ALL) if applies else None)
 
 
 @pytest.mark.parametrize(
@@ -212,10 +215,21 @@ def test_any_assigned_address_that_the_copy_lacks_makes_it_outdated(services, ap
 )
 def test_a_stored_pool_assigns_only_while_the_live_one_lists_all_its_addresses(saved, now, assigns):
     made = started(stored(with_uid(pool(addresses=saved))), with_uid(pool(addresses=now)), BROKEN)
-    assert applicable(made.reading().found).pool("a").auto_assign is assigns
+    assert applicable(made.update_reading().found).pool("a").auto_assign is assigns
 
 
 @pytest.mark.parametrize("spec", [{}, {"addresses": 7}])
 def test_a_stored_pool_assigns_nothing_if_the_live_one_has_no_list_of_addresses(spec):
     made = started(stored(A), {**A, "spec": spec})
-    assert applicable(made.reading().found).pool("a").auto_assign is False
+    assert applicable(made.update_reading().found).pool("a").auto_assign is False
+
+
+@pytest.mark.parametrize(("validated", "peers"), [(False, 0), (True, 1)])
+def test_a_peer_becomes_the_fallback_by_validation_and_not_by_a_question(validated, peers):
+    made = sources(A, peer())
+    assert (made.needs_nodes, made.needs_stored) == (False, False)
+    if validated:
+        made.validate_resources()
+    sources(peer("holdTime: never"), into=made)
+    reading = made.update_reading()
+    assert len(applicable(reading.found).peers) == peers

@@ -43,7 +43,7 @@ def cluster(*shown):
     ],
 )
 def test_the_addresses_in_use_decide_and_the_other_source_is_named(shown, source):
-    reading = cluster(*shown).reading()
+    reading = cluster(*shown).update_reading()
     assert reading.source == reading.found.source == source
     assert reading.unused.startswith(
         "ConfigMap config is not"
@@ -54,18 +54,20 @@ def test_the_addresses_in_use_decide_and_the_other_source_is_named(shown, source
 
 @pytest.mark.parametrize("other", [OLD, FOREIGN])
 def test_where_neither_holds_all_no_address_of_the_resources_is_taken(other):
-    assert cluster(NEW, other).reading().found.error.startswith(f"the ConfigMap has no pool for {NEW}, ")
+    assert (
+        cluster(NEW, other).update_reading().found.error.startswith(f"the ConfigMap has no pool for {NEW}, ")
+    )
 
 
 @pytest.mark.parametrize(("other", "rest"), [(OLD, "configmap"), (FOREIGN, "resources")])
 def test_where_neither_holds_all_a_speaker_that_starts_announces_what_it_can(other, rest):
-    assert cluster(NEW, other).reading().found.rest.source == rest
+    assert cluster(NEW, other).update_reading().found.rest.source == rest
 
 
 def test_resources_that_advertise_less_are_no_makeshift():
     made = cluster(BOTH, NEW, FOREIGN)
     made.set_resource(L2_ADVERTISEMENT, "a", None)
-    assert made.reading().found.rest.source == "configmap"
+    assert made.update_reading().found.rest.source == "configmap"
 
 
 @pytest.mark.parametrize("address", [OLD, FOREIGN])
@@ -76,7 +78,7 @@ def test_a_service_of_another_class_does_not_count(address, ours, theirs):
     for shown, lb_class in ((NEW, ours), (address, theirs)):
         web = service("web", shown)
         made.set_service(shown, replace(web, spec=replace(web.spec, load_balancer_class=lb_class)))
-    assert made.reading().source == "resources"
+    assert made.update_reading().source == "resources"
 
 
 @pytest.mark.parametrize(
@@ -94,7 +96,7 @@ def test_a_config_map_does_not_hold_the_address_of_who_asks_for_a_pool_of_anothe
     made = cluster()
     web = service("web", BOTH)
     made.set_service("web", replace(web, metadata=replace(web.metadata, annotations=annotations)))
-    assert made.reading().source == source
+    assert made.update_reading().source == source
 
 
 @pytest.mark.parametrize("text", ["198.18.11.0/24", "nonsense"])
@@ -104,7 +106,7 @@ def test_a_slip_in_the_config_map_does_not_wake_leftover_resources(text):
     for made in (running, started):
         made.set_service("web", service("web", OLD, BOTH))
         made.set_config_map(written(text))
-        assert isinstance(made.reading().found, Refusal)
+        assert isinstance(made.update_reading().found, Refusal)
 
 
 @pytest.mark.parametrize("annotations", [{}, {FROM_POOL: "a"}])
@@ -114,16 +116,16 @@ def test_pools_that_may_not_be_listed_keep_their_addresses(annotations):
     made.barred = True
     made.set_config_map(written())
     made.set_service("web", replace(web, metadata=replace(web.metadata, annotations=annotations)))
-    assert isinstance(made.reading().found, Refusal) is bool(annotations)
+    assert isinstance(made.update_reading().found, Refusal) is bool(annotations)
     assert made.set_service("web", None) is bool(annotations)
 
 
 def test_only_a_service_that_tips_the_balance_is_news():
     made = cluster(OLD, NEW)
-    assert made.reading().source == "configmap"
+    assert made.update_reading().source == "configmap"
     assert not made.set_service("other", service("other", BOTH))
     assert made.set_service(OLD, None)
-    assert made.reading().source == "resources"
+    assert made.update_reading().source == "resources"
 
 
 def test_a_new_status_is_no_news():
@@ -136,27 +138,28 @@ def test_a_new_status_is_no_news():
 def test_a_mistake_does_not_put_the_other_source_in_force(shown, source):
     made = sources(pool(addresses="198.18.2.0/23, nonsense"), into=cluster(shown))
     made.set_config_map(written("nonsense"))
-    assert made.reading().source == source
-    assert isinstance(made.reading().found, Refusal)
+    assert made.update_reading().source == source
+    assert isinstance(made.update_reading().found, Refusal)
 
 
 def test_a_deleted_config_map_stays_while_it_alone_holds_an_address():
     made = cluster(OLD, BOTH)
     made.set_config_map(None)
-    assert made.reading().found == MISSING
+    assert made.update_reading().found == MISSING
     assert made.set_service(OLD, None)
-    assert (made.reading().source, made.reading().unused) == ("resources", "")
+    reading = made.update_reading()
+    assert (reading.source, reading.unused) == ("resources", "")
 
 
 def test_a_config_map_without_pools_does_not_count():
     made = cluster()
     made.set_config_map(ConfigMap())
-    assert made.reading().source == "resources"
+    assert made.update_reading().source == "resources"
 
 
 def test_the_last_pool_is_deleted_like_any_other():
     made = sources(pool())
-    assert made.reading().found.pools
+    assert made.update_reading().found.pools
     made.set_resource(POOL, "a", None)
-    assert made.reading().found.pools == ()
-    assert sources(l2()).reading().found == MISSING
+    assert made.update_reading().found.pools == ()
+    assert sources(l2()).update_reading().found == MISSING

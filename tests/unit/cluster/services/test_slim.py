@@ -21,6 +21,7 @@ from speaker.decide.advertisements import matching
 from tests.seed import chosen_seed
 from tests.unit.cluster.support import decode_page
 from tests.unit.controller.builders import kept, pool, resources, service
+from tests.unit.controller.settling import settle
 
 SHARE = "metallb.io/allow-shared-ip"
 MANY = [f"k{number}" for number in range(20_000)]
@@ -92,7 +93,8 @@ def test_ports_clash_exactly_as_if_all_were_held():
                 asked = {"loadBalancerIP": "198.18.1.0"} if number == 1 else {}
                 core.set_service(read(service(f"s{number}", ports=some, annotations={SHARE: "k"}, **asked)))
             core.set_synced()
-            found.append(tuple(step.outcome.addresses for step in iter(core.step, None)))
+            steps = settle(core)
+            found.append(tuple(step.outcome.addresses for step in steps))
         assert found[0] == found[1]
         outcomes.add(found[0])
     assert len(outcomes) >= 4
@@ -153,7 +155,8 @@ def test_a_service_with_too_many_labels_keeps_its_address_in_a_pool_that_selects
     core.set_service(slim_service(service("old", labels=labels, ingress=["198.18.1.2"])))
     core.set_service(slim_service(service("new", labels=labels)))
     core.set_synced()
-    found = {step.service.metadata.name: step.outcome.addresses for step in iter(core.step, None)}
+    steps = settle(core)
+    found = {step.service.metadata.name: step.outcome.addresses for step in steps}
     assert {name: [*map(str, addresses)] for name, addresses in found.items()} == {
         "old": ["198.18.1.2"],
         "new": [],

@@ -209,8 +209,8 @@ def test_a_speaker_that_starts_beside_a_faulty_object_is_not_ready_and_owns_only
     feed = KubernetesWatches(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
-    feed.take_reading(sources(pool(), pool(name="b")).reading())
-    feed.take_reading(sources(pool(), l2(), pool(name="b")).reading())
+    feed.take_reading(sources(pool(), pool(name="b")).update_reading())
+    feed.take_reading(sources(pool(), l2(), pool(name="b")).update_reading())
     for members, owns in ((["n2"], False), ([], True), (["n1", "n2"], True), (["n1"], True)):
         decider.set_members(members, "joined")
         decider.take(1.0)
@@ -219,5 +219,5 @@ def test_a_speaker_that_starts_beside_a_faulty_object_is_not_ready_and_owns_only
         speaker.update_fallback()
         assert (speaker.may_own(), speaker.lacks_config()) == (owns, True)
     assert decider.table == {VIP}
-    feed.take_reading(sources(pool(), l2()).reading())
+    feed.take_reading(sources(pool(), l2()).update_reading())
     assert not speaker.lacks_config()

@@ -57,9 +57,9 @@ class Speaker:
 
     def apply(self, *objects):
         made = sources(pool())
-        made.reading()
+        made.update_reading()
         made.set_resource(POOL, "a", None)
-        self.feed.take_reading(sources(*objects, into=made).reading())
+        self.feed.take_reading(sources(*objects, into=made).update_reading())
         return self.after(0)
 
     def show(self, each):
@@ -152,6 +152,6 @@ def test_users_of_resources_are_told_of_a_missing_pool(monkeypatch):
     speaker.decider.config = None
     made.has_crds = True
     with capture_logs() as lines:
-        speaker.feed.take_reading(made.reading())
+        speaker.feed.take_reading(made.update_reading())
     assert "There is no IPAddressPool in" in lines[0]["why"]
     assert "configmap" not in str(lines).lower()

@@ -87,7 +87,7 @@ def _config(listed: Listed, lb_class: str) -> Config | None:
         sources.set_service(service.metadata.key, service)
     for node in listed.nodes:
         sources.set_node(node.metadata.name, node)
-    return applicable(sources.reading().found)
+    return applicable(sources.update_reading().found)
 
 
 def _decide(
