@@ -200,7 +200,8 @@ class EventQueue:
     def take(self, now: float) -> Create | Patch | None:
         """Return the next request to send, or None if the queue is empty or rate-limited.
 
-        The Event stays queued until `record_success` or `record_refusal` is called. After `record_failure`, it is returned again later.
+        The Event stays queued until `record_success` or `record_refusal` is called. After `record_failure`, it is
+        returned again later.
         """
         if not len(self) or (full_at := _OF_ALL.taken(self._full_at, now)) is None:
             return None

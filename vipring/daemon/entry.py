@@ -233,7 +233,7 @@ def controller(argv: Sequence[str]) -> int:
         pages = Pages(
             registry=with_build_info(made.registry()),
             ready=made.ready,
-            healthy=made.healthy,
+            healthy=made.check_health,
             status=made.status,
             status_from=options.status_from,
         )
