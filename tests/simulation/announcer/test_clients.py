@@ -147,7 +147,7 @@ def test_who_settled_behind_a_cut_of_all_nodes_is_known_after_it_by_the_gateways
 ) -> None:
     """The second node is behind it first, and loses its address. Then the first is there too, and gives it back."""
     if not told:
-        monkeypatch.setattr(ClaimBook, "gateway_back", lambda *_: None)
+        monkeypatch.setattr(ClaimBook, "handle_gateway_return", lambda *_: None)
     assert bool(broken_by(written(2, Fault("cut", 1, 0.5, 7.0), Fault("cut", 0, 2.0, 5.5)))) is not told
 
 

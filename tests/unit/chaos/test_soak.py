@@ -118,7 +118,7 @@ def test_a_wrong_log_line_is_reported_once_when_it_is_whole(tmp_path):
     def faults_after(text):
         with log.open("a") as file:
             file.write(text)
-        return [each.partition(" has ")[2].partition(":")[0] for each in reader.new_faults()]
+        return [each.partition(" has ")[2].partition(":")[0] for each in reader.read_new_faults()]
 
     assert faults_after('{"level":"error","event":"leaseExpired"}\n{"level":') == []
     assert faults_after('"error","op":"run","exception":"Traceback ResponderLostError"}\n') == []

@@ -29,14 +29,14 @@ WALL = "2026-01-01T00:00:00Z"
 
 def test_the_first_restart_is_at_once_and_the_next_ones_wait() -> None:
     backoff = RestartBackoff(10.0, 300.0)
-    assert [backoff.next_pause(1.0) for _ in range(8)] == [0, 10, 20, 40, 80, 160, 300, 300]
+    assert [backoff.take_pause(1.0) for _ in range(8)] == [0, 10, 20, 40, 80, 160, 300, 300]
 
 
 def test_a_long_run_forgets_the_back_off() -> None:
     backoff = RestartBackoff(10.0, 300.0)
     for _ in range(3):
-        backoff.next_pause(1.0)
-    assert [backoff.next_pause(601.0), backoff.next_pause(1.0)] == [0, 10]
+        backoff.take_pause(1.0)
+    assert [backoff.take_pause(601.0), backoff.take_pause(1.0)] == [0, 10]
 
 
 def test_probes_count_to_their_thresholds() -> None:
