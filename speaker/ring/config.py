@@ -106,7 +106,9 @@ def _from_file(path: Path) -> SwimConfig:
         if isinstance(value, _Duration):
             seconds = go_duration(value)
             if seconds is None:
-                raise ConfigError(f"{path}: {name}: {str(value)!r} is not a duration; write 500ms, 10s, 1m30s")
+                raise ConfigError(
+                    f"{path}: {name}: {str(value)!r} is not a duration; write 500ms, 10s, 1m30s"
+                )
             value = seconds
         if value is not None and name in _FIELDS:
             values[_FIELDS[name]] = value

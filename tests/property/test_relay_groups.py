@@ -52,7 +52,8 @@ def test_a_shortlist_always_has_the_group():
         for _ in range(30):
             before = nodes
             nodes = nodes ^ some(rng.choice([1, 3, 40]))
-            assert shortlist.leaving(nodes) == rule.candidates_among(before - nodes), SEED
+            removed = before - nodes
+            assert shortlist.leaving(nodes) == rule.candidates_among(removed) | (removed & set(former)), SEED
             uncounted = rng.choice([uncounted, uncounted, frozenset(), some(40)])
             if rng.random() < 0.5 or not shortlist.try_removal(nodes, uncounted):
                 shortlist.update(nodes, uncounted)
