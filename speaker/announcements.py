@@ -42,7 +42,7 @@ class Announcements:
     """Tracks the addresses that one announcer currently announces, and on which interfaces (for BGP: peers).
 
     Each mutating method returns the resulting `ServiceAnnounced` and `ServiceWithdrawn` notices. `silent(address)`
-    returns whether this node is currently barred from answering ARP or NDP for the address. Call `claim_changed`
+    returns whether this node is currently barred from answering ARP or NDP for the address. Call `withdraw_if_silent`
     whenever the result of `silent` may have changed.
     """
 
@@ -55,7 +55,7 @@ class Announcements:
         self._interfaces: dict[Address, set[str]] = {}
         self._shown: dict[Address, dict[str, Offer]] = {}
 
-    def decided(self, decisions: Decisions) -> list[Notice]:
+    def apply_decisions(self, decisions: Decisions) -> list[Notice]:
         """Record which Service addresses a batch of decisions adds or withdraws, and return the resulting notices."""
         notices: list[Notice] = []
         for offer, reason in decisions.withdrawn.items():
@@ -82,7 +82,7 @@ class Announcements:
             notices += self._withdraw(ServiceAddress(service, address) for service in sorted(stale))
         return notices
 
-    def reported(self, address: Address, interface: str) -> list[Notice]:
+    def add_interface(self, address: Address, interface: str) -> list[Notice]:
         """Record that the address was announced on an interface, and return the resulting notices."""
         if self._silent(address):
             return []
@@ -92,27 +92,27 @@ class Announcements:
             notices += self._announce(offer)
         return notices
 
-    def left(self, address: Address, interface: str) -> list[Notice]:
-        """The address is no longer announced on one interface."""
+    def remove_interface(self, address: Address, interface: str) -> list[Notice]:
+        """Record that the address is no longer announced on one interface, and return the resulting notices."""
         interfaces = self._interfaces.get(address, set())
         self.on_change()
         interfaces.discard(interface)
         if interfaces:
             return []
-        return self.silenced(address)
+        return self.remove_address(address)
 
-    def silenced(self, address: Address) -> list[Notice]:
-        """The address is no longer announced on any interface."""
+    def remove_address(self, address: Address) -> list[Notice]:
+        """Record that the address is no longer announced on any interface, and return the resulting notices."""
         self._interfaces.pop(address, None)
         return self._withdraw([ServiceAddress(service, address) for service in self._shown.get(address, ())])
 
-    def claim_changed(self, address: Address) -> list[Notice]:
+    def withdraw_if_silent(self, address: Address) -> list[Notice]:
         """Mark the address as withdrawn if this node must no longer answer ARP or NDP for it. Return the notices."""
         if not self._silent(address):
             return []
-        return self.silenced(address)
+        return self.remove_address(address)
 
-    def interfaces_changed(self, names: Collection[str], reason: str = "interfaceDown") -> list[Notice]:
+    def set_interfaces(self, names: Collection[str], reason: str = "interfaceDown") -> list[Notice]:
         """Set the interfaces in use, and mark the addresses that are announced on none of them as withdrawn."""
         notices: list[Notice] = []
         self.on_change()
@@ -121,10 +121,10 @@ class Announcements:
             if not before:
                 shown = [ServiceAddress(service, address) for service in self._shown.get(address, ())]
                 self._why.update(dict.fromkeys(shown, reason))
-                notices += self.silenced(address)
+                notices += self.remove_address(address)
         return notices
 
-    def lease_expired(self) -> list[Notice]:
+    def withdraw_after_expiry(self) -> list[Notice]:
         """Mark all addresses as withdrawn, because the responder's watchdog timer expired and it stopped answering."""
         self._interfaces.clear()
         shown = [

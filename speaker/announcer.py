@@ -126,7 +126,7 @@ class Announcer(ABC):
     """
 
     @abstractmethod
-    def decided(self, decisions: Decisions) -> Sequence[Output]:
+    def apply_decisions(self, decisions: Decisions) -> Sequence[Output]:
         """Carry out one batch of decisions.
 
         The returned outputs are applied after all announcers have had the batch.

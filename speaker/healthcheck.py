@@ -59,7 +59,8 @@ class HealthChecks:
             lags = False
             if (service := decider.services.get(key)) and (port := service.spec.health_check_node_port):
                 for host in _hosts(decider.node_object(decider.node), service):
-                    lags = lags or await _lags(client, host, port)
+                    if not lags:
+                        lags = await _ask_if_lagging(client, host, port)
             self._put(partial(decider.kube_proxy_answered, key, lags=lags))
 
 
@@ -75,7 +76,7 @@ def _hosts(node: Node, service: Service) -> list[str]:
     return [*filter(None, found)] or [*filter(None, [node.host_ip])]
 
 
-async def _lags(client: httpx2.AsyncClient, host: str, port: int) -> bool:
+async def _ask_if_lagging(client: httpx2.AsyncClient, host: str, port: int) -> bool:
     """Whether kube-proxy's health check shows that it has not programmed a local endpoint yet.
 
     Status 503 and a read timeout count as lagging. Other errors, such as a closed port, prove nothing and give False.

@@ -213,7 +213,7 @@ class Speaker:
             node=node,
             version=options.version,
             started=started,
-            wall=self._wall,
+            wall=self._sync_and_format_time,
             decider=decider,
             relay=relaying,
             responders=responders,
@@ -256,10 +256,16 @@ class Speaker:
     # HTTP endpoints, served by vipring/daemon/server.py
 
     def ready(self) -> str | None:
-        """Return why the speaker is not ready, or None if a rolling update may proceed to the next node."""
-        return sentence(self._not_ready())
+        """Return why the speaker is not ready, or None if a rolling update may proceed to the next node.
 
-    def _not_ready(self) -> NotReady | None:
+        The check for BGP sessions may pass in this call, and then never fails again.
+        """
+        return sentence(self._update_readiness())
+
+    def _update_readiness(self) -> NotReady | None:
+        """Let the check for BGP sessions pass if nothing else is lacking, and return why the speaker is not ready."""
+        if not self._leaving and not self._gate.holds_back:
+            self._startup.pass_if_met()
         return first_reason(
             self.state, leaving=self._leaving, held_back=self._gate.holds_back, startup=self._startup
         )
@@ -276,7 +282,9 @@ class Speaker:
     async def prepare_status(self, params: Mapping[str, str]) -> Callable[[], Awaitable[bytes]]:
         """Do any API server lookup that a /status request needs. Return a function that builds the body without I/O."""
         key = unwatched_service(self.state, params)
-        found = await self._watches.lookup.diagnose(key, self.state.decider.config) if key else None
+        found = None
+        if key:
+            found = await self._watches.lookup.diagnose(key, self.state.decider.config)
         return partial(self._build_status, params, found)
 
     async def _build_status(self, params: Mapping[str, str], looked_up: Diagnosis | None) -> bytes:
@@ -285,7 +293,7 @@ class Speaker:
         for number, _ in enumerate(page.fill(), start=1):
             if number % VIPS_PER_ITERATION == 0:
                 await anyio.lowlevel.checkpoint()
-        return msgspec.json.encode(page.document(self._not_ready(), time.monotonic()))
+        return msgspec.json.encode(page.document(self._update_readiness(), time.monotonic()))
 
     async def journal(self, params: Mapping[str, str]) -> bytes:
         """The body of /journal. Raises ValueError for a bad parameter."""
@@ -308,7 +316,7 @@ class Speaker:
                 )
                 self._events.recorder = recorder
                 tasks.start_soon(recorder.run)
-                for watch in self._watches.watches(client):
+                for watch in self._watches.create_watches(client):
                     tasks.start_soon(watch)
                 tasks.start_soon(self._recall, client)
                 namespace = self._options.namespace or client.namespace
@@ -472,7 +480,7 @@ class Speaker:
                     self._write_line(output)
                 case AddressClaimed():
                     self.state.decider.announced(output.address)
-                    arrival = self.state.journal.announced(output.address, output.at)
+                    arrival = self.state.journal.record_announcement(output.address, output.at)
                 case JournalWrite():
                     output.write(self.state.journal)
                 case ProbeResponder():
@@ -574,7 +582,7 @@ class Speaker:
         self._health_checks.tick()
         self.state.journal.tick(now)
         gate = "relay" if self._gate.holds_back else ""
-        self.state.journal.waiting(self.state.wait.reason if self.state.wait else gate, now)
+        self.state.journal.record_wait(self.state.wait.reason if self.state.wait else gate, now)
         if self.state.joined and not self._leaving:
             self._events.tick(self.state, now)
             self._session_events.tick(own_sessions(self._bgp.routers, now), now)
@@ -585,8 +593,8 @@ class Speaker:
         Log lines are queued, so that a burst cannot delay the renewal of the responders' watchdog timers.
         """
         self._ticker.schedule.changed(self.state.last_iteration)
-        outputs = self._gate.decided(self.state.announcers, decisions)
-        self.state.journal.decided(decisions, self.state.last_iteration)
+        outputs = self._gate.apply_decisions(self.state.announcers, decisions)
+        self.state.journal.apply_decisions(decisions, self.state.last_iteration)
         for change in decisions.owner_changes:
             self.state.owner_changes += 1
             self.state.last_owner_change = self.state.last_iteration
@@ -605,8 +613,8 @@ class Speaker:
         if line is not None:
             self._put(partial(_write, line))
 
-    def _wall(self, moment: float) -> str:
-        """Format a monotonic time as RFC 3339. It follows clock steps, since the clock may have been wrong at boot."""
+    def _sync_and_format_time(self, moment: float) -> str:
+        """Adopt any step of the wall clock, which may have been wrong at boot. Format a monotonic time as RFC 3339."""
         epoch = time.time() - time.monotonic()
         if abs(epoch - self._epoch) > CLOCK_STEP_S:
             self._epoch = epoch

@@ -44,7 +44,7 @@ class MembersPage:
         self._liveness.probed(link_proven=link_proven)
         self._wake()
 
-    async def body(self, params: Mapping[str, str]) -> bytes:
+    async def serve(self, params: Mapping[str, str]) -> bytes:
         """Return the JSON body of /members. Wait up to WAIT_S while its revision equals the parameter `after`."""
         with anyio.move_on_after(WAIT_S):
             while True:
@@ -53,7 +53,8 @@ class MembersPage:
                     break
                 with anyio.move_on_after(PROBE_AGAIN_S if found.dead and len(found.alive) == 1 else None):
                     await self._changed.wait()
-        return self._refresh_document()[1]
+        _, body = self._refresh_document()
+        return body
 
     def _refresh_document(self) -> tuple[Members, bytes]:
         """Return the /members document and its JSON, cached until a membership event or a probe result arrives.

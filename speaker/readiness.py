@@ -83,7 +83,7 @@ def first_reason(
         yield from (each.why_not_ready() for each in state.announcers if isinstance(each, ReadinessCheck))
         if held_back:
             yield NotReady(Unready.RELAY)
-        # The check for BGP sessions never fails again once it has passed, so run it only after all others pass.
+        # The check for BGP sessions can pass only after all others have, so its reason comes last.
         if startup is not None:
             yield startup.why_not_ready()
 

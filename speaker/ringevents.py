@@ -76,7 +76,7 @@ class RingEventHandler:
         """Start acting on the ring's members. Called again whenever this speaker's eligibility changes."""
         state = self._state
         ring = self.ring
-        state.journal.joined(time.monotonic())
+        state.journal.record_join(time.monotonic())
         if ring is None:
             self.update_mode()
             state.decider.set_members(None, "ringOff")
@@ -138,7 +138,7 @@ class RingEventHandler:
                 # A missed heartbeat starts probes of the member. It is not logged, because one lost packet can cause
                 # it.
                 if event.heard_at is not None:
-                    self._state.journal.heard(event.view.name, event.heard_at, event.delays)
+                    self._state.journal.record_heard(event.view.name, event.heard_at, event.delays)
                 for responder in self._state.responders:
                     responder.probe(event.view)
                 self._state.relay.member_doubted(event.view)
@@ -154,7 +154,7 @@ class RingEventHandler:
         name = event_name(event)
         self._state.member_event(event.view.name, name, time.monotonic())
         by = event.by if isinstance(event, MemberSuspect | MemberDead) else ""
-        self._state.journal.member(event.view.name, name, by, time.monotonic())
+        self._state.journal.record_member(event.view.name, name, by, time.monotonic())
         self._write(member_line(event))
         for listener in self._state.listeners():
             listener.member_changed(event.view)
@@ -178,8 +178,8 @@ class RingEventHandler:
         journal = self._state.journal
         api_yielded = self._state.api_yielded(name)
         full = lost is not None and lost.issubset(api_yielded)
-        journal.eligibility(name, time.monotonic(), full=full, lossy=lossy)
-        journal.api_yield(name, api_yielded)
+        journal.record_eligibility(name, time.monotonic(), full=full, lossy=lossy)
+        journal.record_api_yield(name, api_yielded)
 
     @property
     def _decides(self) -> bool:
@@ -262,7 +262,7 @@ class RingEventHandler:
         # The member table shows which, but only after all of the ring's events have been read.
         for name in ended if self.ring.caught_up else ():
             if name in self.ring.table.present.values:
-                journal.recovered(name)
+                journal.record_recovery(name)
 
     # Advertising this node's relay state to the ring
 
@@ -281,7 +281,7 @@ class RingEventHandler:
             return
         node = self._state.node
         decider = self._state.decider
-        report = self._reporter.report(decider.hop_segments(), self._reports, now)
+        report = self._reporter.update_report(decider.hop_segments(), self._reports, now)
         if report != self._reports[node]:
             self._reports[node] = report
             self.ring.set_relay(report.versions, report.unproven)

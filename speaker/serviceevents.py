@@ -162,7 +162,8 @@ class ServiceEvents:
         last, at = self._posted.get(matter, ("", now))
         if message == last and now - at < AGAIN_S:
             return True
-        if posted := self.record(matter[0], "Warning", "notAnnounced", message):
+        posted = self.record(matter[0], "Warning", "notAnnounced", message)
+        if posted:
             self._posted[matter] = (message, now)
         return posted
 
@@ -177,16 +178,16 @@ class ServiceEvents:
         """Record an Event on this speaker's Node. Return False if it will not be posted."""
         # Use the node's name as the uid, as kubelets do, so that `kubectl describe node` finds the Event.
         about = ObjectReference("Node", self._node, uid=self._node)
-        return self.recorder is not None and self.recorder.event(about, kind, reason, message)
+        if self.recorder is None:
+            return False
+        return self.recorder.event(about, kind, reason, message)
 
     def record_on_peer(self, name: str, kind: str, reason: str, message: str) -> bool:
         """Record an Event on a BGPPeer. Return False if it will not be posted, as with a ConfigMap's peer."""
         about = next((peer for peer in self._peers() if peer.name == name), None)
-        return (
-            about is not None
-            and self.recorder is not None
-            and self.recorder.event(about, kind, reason, message)
-        )
+        if about is None or self.recorder is None:
+            return False
+        return self.recorder.event(about, kind, reason, message)
 
 
 def note_on(state: SpeakerState, offer: Offer) -> str:

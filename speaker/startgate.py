@@ -36,7 +36,7 @@ class StartGate:
         """Whether batches of decisions are queued, waiting for the relay to become ready."""
         return bool(self._held)
 
-    def decided(self, announcers: Sequence[Announcer], decisions: Decisions) -> list[Output]:
+    def apply_decisions(self, announcers: Sequence[Announcer], decisions: Decisions) -> list[Output]:
         """Pass a batch of decisions to the announcers, and return their outputs.
 
         While the relay is being waited for, it alone gets the batch. It is queued for the others.
@@ -46,7 +46,7 @@ class StartGate:
         takers = (announcer for announcer in announcers if not self._held or announcer is self._relay)
         outputs: list[Output] = []
         for announcer in takers:
-            outputs += announcer.decided(decisions)
+            outputs += announcer.apply_decisions(decisions)
         return outputs
 
     def try_open(self, announcers: Sequence[Announcer], now: float) -> list[Output]:
@@ -68,7 +68,7 @@ class StartGate:
         outputs: list[Output] = []
         for decisions in held:
             for announcer in waiting:
-                outputs += announcer.decided(decisions)
+                outputs += announcer.apply_decisions(decisions)
         return outputs
 
     def _prepared(self) -> bool:

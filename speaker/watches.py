@@ -73,8 +73,11 @@ class KubernetesWatches:
         self.api_synced = anyio.Event()
         self.resources_came = anyio.Event()
 
-    def watches(self, client: ApiClient) -> list[Callable[[], Coroutine[object, object, Never]]]:
-        """Return one coroutine function for each watched resource kind. Each runs until cancelled."""
+    def create_watches(self, client: ApiClient) -> list[Callable[[], Coroutine[object, object, Never]]]:
+        """Return one coroutine function for each watched resource kind. Each runs until cancelled.
+
+        From now on, startup waits for the first list of these kinds.
+        """
         options = self._options
         namespace = options.namespace or client.namespace
         self._namespace = namespace
@@ -112,12 +115,13 @@ class KubernetesWatches:
             client, nodes.store, rng=self._rng, on_trouble=partial(self._trouble, "endpointslices")
         )
         self._state.awaited |= {"configmaps"}
+        on_service = self._register_handler("services", self._service, config.service, slices.service)
+        on_slice = self._register_handler("endpointslices", partial(self._slice, slices))
+        on_node = self._register_handler("nodes", self._node)
         made: list[Callable[[], Coroutine[object, object, Never]]] = [
-            partial(services.run, self._handler("services", self._service, config.service, slices.service)),
-            partial(
-                self._watch_slices, slices, self._handler("endpointslices", partial(self._slice, slices))
-            ),
-            partial(nodes.run, self._handler("nodes", self._node)),
+            partial(services.run, on_service),
+            partial(self._watch_slices, slices, on_slice),
+            partial(nodes.run, on_node),
             config.run,
         ]
         if options.ring is not None:
@@ -130,12 +134,15 @@ class KubernetesWatches:
                 rng=self._rng,
                 on_trouble=partial(self._trouble, "pods"),
             )
-            made.append(partial(pods.run, self._handler("pods", self._pod)))
+            on_pod = self._register_handler("pods", self._pod)
+            made.append(partial(pods.run, on_pod))
             if options.resets:
-                made += self._reset_watches(client)
+                made += self._create_reset_watches(client)
         return made
 
-    def _reset_watches(self, client: ApiClient) -> list[Callable[[], Coroutine[object, object, Never]]]:
+    def _create_reset_watches(
+        self, client: ApiClient
+    ) -> list[Callable[[], Coroutine[object, object, Never]]]:
         """Return the watches that connection resets need: API server endpoints, and the reporter's list of dead Pods.
 
         The speaker starts announcing without waiting for these watches to sync. The reporter updates its list just
@@ -183,7 +190,7 @@ class KubernetesWatches:
         await self._may_list_slices.wait()
         await slices.run(handler)
 
-    def _handler(
+    def _register_handler(
         self,
         kind: str,
         handle: Callable[[Upserted[T] | Deleted[T]], None],
@@ -211,7 +218,8 @@ class KubernetesWatches:
 
     def _trouble(self, kind: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
         self._state.update_errors += isinstance(trouble, ObjectSkipped)
-        if line := self._state.troubles.note(kind, trouble, time.monotonic()):
+        line = self._state.troubles.note(kind, trouble, time.monotonic())
+        if line:
             getattr(log, line.level)(line.event, **line.fields)
 
     def _synced(self, kind: str) -> None:

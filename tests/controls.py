@@ -73,7 +73,7 @@ CONTROLS = {
     "back": Control(
         "The way back restores MetalLB.",
         "unit/vipring/migrate/test_planner.py::test_there_and_back_each_program_has_its_rights_while_it_runs",
-        ("vipring/migrate/planner.py", "    draft.controller(metallb.controller)\n", ""),
+        ("vipring/migrate/planner.py", "    draft.replace_controller(metallb.controller)\n", ""),
         (r"assert \{.*",),
     ),
     "memory": Control(

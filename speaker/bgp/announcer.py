@@ -98,12 +98,12 @@ class Bgp(Announcer, Advertiser):
     # Applying the election's decisions to the BGP sessions and routes
 
     @override
-    def decided(self, decisions: Decisions) -> list[Notice]:
+    def apply_decisions(self, decisions: Decisions) -> list[Notice]:
         """Update the routes of every session, and the sessions themselves if the peers have changed."""
         decisions = decisions.by(self.protocol)
         here = {address for address in decisions.touched if self._announces(address)}
         gone = {offer.ip for offer in decisions.withdrawn} - here
-        notices = self.announced.decided(decisions)
+        notices = self.announced.apply_decisions(decisions)
         changed = self._announce(here)
         if self._decider.gives_way():
             staying = gone & self._routes.addresses() & self._decider.in_use()
@@ -111,22 +111,23 @@ class Bgp(Announcer, Advertiser):
             gone -= staying
         changed |= self._withdraw(gone)
         for address in gone:
-            notices += self.announced.silenced(address)
+            notices += self.announced.remove_address(address)
         # If an aggregate prefix that covers an address is already advertised, no new route is sent for the address. So
         # record it as announced here.
         for address in here:
             notices += self._note_existing_routes(address)
         self._update(changed)
         self._peers_due |= decisions.peers_changed
-        return notices + self._reconcile_peers()
+        notices += self._reconcile_peers()
+        return notices
 
     @override
     def tick(self, now: float) -> None:
         """Withdraw the routes whose graceful shutdown is over."""
         if self._leaving_at:
             self._withdraw_left(now)
-        # Open the BGP sessions if the speaker has just finished starting. `decided` normally does that, but it is not
-        # called if the last pending membership change was undone before it was processed.
+        # Open the BGP sessions if the speaker has just finished starting. `apply_decisions` normally does that, but it
+        # is not called if the last pending membership change was undone before it was processed.
         self._loop.emit(self._reconcile_peers())
 
     def _load_if_needed(self) -> None:
@@ -168,7 +169,7 @@ class Bgp(Announcer, Advertiser):
         ended = self._routers.reconcile(peers, labels)
         if not ended:
             return []
-        return self.announced.interfaces_changed(self._routers.up(), "peerRemoved")
+        return self.announced.set_interfaces(self._routers.up(), "peerRemoved")
 
     def _announces(self, address: Address) -> bool:
         return any(offer.protocol == BGP for offer in self._decider.offers(address))
@@ -207,7 +208,7 @@ class Bgp(Announcer, Advertiser):
         left = [address for address, at in self._leaving_at.items() if at <= now]
         self._update(self._withdraw(left))
         for address in left:
-            self._loop.emit(self.announced.silenced(address))
+            self._loop.emit(self.announced.remove_address(address))
 
     def _hop(self, peer: Peer) -> Address | None:
         return self._decider.next_hop(self._node, peer)
@@ -215,7 +216,7 @@ class Bgp(Announcer, Advertiser):
     def _note_existing_routes(self, address: Address) -> list[Notice]:
         notices: list[Notice] = []
         for name in self._advertised_to(address):
-            notices += self.announced.reported(address, name)
+            notices += self.announced.add_interface(address, name)
         return notices
 
     def _advertised_to(self, address: Address) -> list[str]:
@@ -230,7 +231,7 @@ class Bgp(Announcer, Advertiser):
 
     def _heard(self, name: str, news: News) -> None:
         from announcer.bgp.session import Changed, Oddity, State, Told
-        from speaker.bgp.logevents import session_line
+        from speaker.bgp.logevents import note_session_change
 
         assert self._routers is not None
         match news:
@@ -241,13 +242,20 @@ class Bgp(Announcer, Advertiser):
                 # the router.
                 self._routers.watch.follow(self.routers)
                 router = self.routers.get(name)
-                if router is not None and (line := session_line(name, router, news)) is not None:
+                line = None
+                if router is not None:
+                    line = note_session_change(name, router, news)
+                if line is not None:
                     write = partial(
-                        Journal.session, peer=name, event=line.event, error=news.reason, now=time.monotonic()
+                        Journal.record_session,
+                        peer=name,
+                        event=line.event,
+                        error=news.reason,
+                        now=time.monotonic(),
                     )
                     self._loop.emit([line, JournalWrite(write)])
                 if news.previous is State.ESTABLISHED:
-                    self._loop.emit(self.announced.interfaces_changed(self._routers.up(), "sessionDown"))
+                    self._loop.emit(self.announced.set_interfaces(self._routers.up(), "sessionDown"))
             case Oddity():
                 log.warning("peerOddity", peer=name, problem=news.problem)
 
@@ -257,7 +265,7 @@ class Bgp(Announcer, Advertiser):
 
         part = list(islice(prefixes, SLICE))
         for prefix, there in part:
-            report = self.announced.reported if there else self.announced.left
+            report = self.announced.add_interface if there else self.announced.remove_interface
             for address in self._routes.under(prefix):
                 self._loop.emit(report(address, name))
         if len(part) == SLICE:

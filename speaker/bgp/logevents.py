@@ -7,8 +7,11 @@ from speaker.bgp.peer import PeerSession
 from speaker.logevents import Fields, Line
 
 
-def session_line(peer: str, router: PeerSession, change: Changed) -> Line | None:
-    """Build the log line for a session that came up, ended or failed. None for a repeated error or any other change."""
+def note_session_change(peer: str, router: PeerSession, change: Changed) -> Line | None:
+    """Return the log line for a session that came up, ended or failed, and store its error in `router.logged_error`.
+
+    Return None for a repeated error or any other change.
+    """
     fields: Fields = {
         "peer": peer,
         "localASN": router.config.shown_asn,

@@ -101,7 +101,7 @@ def planned_bgp(decider: DecisionState, down: Container[NodeSession] = ()) -> Bg
                 routes[node][name] = ()
                 summary.down.append(node)
             else:
-                sent = planner.sent(node, peer)
+                sent = planner.plan_session(node, peer)
                 routes[node][name] = sent.routes
                 summary.add(node, sent, internal=peer.internal)
     used = {name.partition(" ")[0] for name in summaries}
@@ -260,18 +260,20 @@ class _Planner:
             tuple(advertisement for service in services for advertisement in matching(pool, service)), {}
         )
 
-    def sent(self, node: str, peer: Peer) -> _Sent:
-        """Return the routes that a node would advertise to a peer."""
+    def plan_session(self, node: str, peer: Peer) -> _Sent:
+        """Return the routes that a node would advertise to a peer, cached, and add their addresses to `routed`."""
         kind = peer.name if peer.name in self._named else "", peer.gets(4), peer.gets(6)
         shared = self._decider.next_hop(node, peer)
         own = _own(self._decider.node_object(node), peer)
         key = node, kind, shared, *own.values()
         if key not in self._sent:
             hops = {family: str(address) for family, address in own.items()}
+            templates: list[_Template] = []
+            for block in self._blocks[node]:
+                templates += self._plan_block(block, peer, kind, shared)
             routes = tuple(
                 replace(route, next_hop=hops[family]) if family in hops else route
-                for block in self._blocks[node]
-                for route, family in self._plans(block, peer, kind, shared)
+                for route, family in templates
             )
             self._sent[key] = _Sent(
                 routes,
@@ -281,7 +283,8 @@ class _Planner:
             )
         return self._sent[key]
 
-    def _plans(self, block: _Block, peer: Peer, kind: object, shared: Address | None) -> list[_Template]:
+    def _plan_block(self, block: _Block, peer: Peer, kind: object, shared: Address | None) -> list[_Template]:
+        """Return a block's routes to a peer, cached, and add their addresses to `routed`."""
         if (found := block.plans.get((kind, shared))) is None:
             found = []
             block.plans[kind, shared] = found

@@ -149,7 +149,10 @@ class Expectation:
         return self._decider.node_object(node).metadata.labels
 
     def _has_route(self, key: str) -> bool:
-        """Whether some node would announce a Service under this speaker's configuration. True for a deleted Service."""
+        """Whether some node would announce a Service under this speaker's configuration, cached.
+
+        True for a deleted Service.
+        """
         if key not in self._routed:
             decider = self._decider
             self._routed[key] = key not in decider.services or any(

@@ -77,7 +77,6 @@ class StartupCheck(ReadinessCheck):
     @override
     def why_not_ready(self) -> NotReady | None:
         """Return why BGP keeps this speaker unready, or None once the check has passed. A pass is final."""
-        self._pass_if_met()
         if self._passed:
             return None
         code = Unready.ROUTES_MISSING if self._state.config_error else Unready.NO_SESSION
@@ -91,13 +90,14 @@ class StartupCheck(ReadinessCheck):
             await anyio.sleep(POLL_S)
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(self._ask_others, scraper)
-            self._pass_if_met()
+            self.pass_if_met()
             while not self._passed:
                 await anyio.sleep(POLL_S)
-                self._pass_if_met()
+                self.pass_if_met()
             tasks.cancel_scope.cancel()
 
-    def _pass_if_met(self) -> None:
+    def pass_if_met(self) -> None:
+        """Pass the check for good, if the speaker is otherwise ready and has the BGP sessions that it expects."""
         if not self._passed and self._state.why_not_ready() is None and self._expected().met:
             self._passed = True
 

@@ -50,7 +50,8 @@ class ProxyProbe:
         except OSError:
             self._syn = None
             return False
-        if self._socket.receive():
+        replies = self._socket.receive()
+        if replies:
             return True
         if now >= self._send_at:
             self._send_at = now + SYN_GAP_S

@@ -150,8 +150,9 @@ class BootKeeper:
     def _update_wait(self, now: float) -> None:
         state = self._state
         wait = self._wait
-        for reply in self._socket.receive() if self._socket is not None else ():
-            wait.receive_reply(reply)
+        if self._socket is not None:
+            for reply in self._socket.receive():
+                wait.receive_reply(reply)
         wait.update(
             now,
             configured=state.decider.config is not None,

@@ -69,7 +69,7 @@ class AdvertisementIndex:
         self._routed: dict[_Key, frozenset[str]] = {}
         self._pools: dict[tuple[str, tuple[Advertisement, ...]], Pool] = {}
 
-    def nodes_changed(self, names: Collection[str]) -> bool:
+    def update_nodes(self, names: Collection[str]) -> bool:
         """Update the caches for added, deleted or relabelled Nodes. Return whether any node selection has changed."""
         self._routed.clear()
         self._labelled = None
@@ -86,7 +86,7 @@ class AdvertisementIndex:
     ) -> ServiceView:
         """Return `view` limited to the nodes that the pool's advertisements of `protocol` select for the Service.
 
-        The result also has the election weights of the nodes that the advertisements prefer.
+        The result also has the election weights of the nodes that the advertisements prefer. The selection is cached.
         """
         found = tuple(each for each in matching(pool, service) if each.protocol == protocol)
         selection = self._selections.get((found, version))
@@ -99,7 +99,7 @@ class AdvertisementIndex:
     def routed(
         self, pool: Pool | None, service: Service | None, peers: Collection[Peer], version: int
     ) -> frozenset[str]:
-        """Return the nodes that are configured to advertise a Service's routes to at least one of the BGP `peers`."""
+        """Return the nodes that are configured to advertise a Service's routes to one of the BGP `peers`, cached."""
         found = tuple(each for each in matching(pool, service) if isinstance(each, BgpAdvertisement))
         if (found, version) not in self._routed:
             self._routed[found, version] = frozenset[str]().union(
@@ -108,7 +108,7 @@ class AdvertisementIndex:
         return self._routed[found, version]
 
     def on_node(self, pool: Pool, services: Collection[Service | None], node: Node) -> Pool:
-        """Return the pool with only the advertisements that select both the node and one of the Services."""
+        """Return the pool with only the advertisements that select both the node and one of the Services, cached."""
         meant = dict.fromkeys(each for service in services for each in matching(pool, service))
         found = tuple(each for each in meant if selected(each.node_selectors, node.metadata.labels))
         if found == pool.advertisements and not self._default_local_pref:
@@ -125,7 +125,7 @@ class AdvertisementIndex:
         return nodes & self._selected(advertisement.node_selectors) if advertisement.node_selectors else nodes
 
     def _selected(self, selectors: tuple[Selector, ...]) -> frozenset[str]:
-        """The nodes that one of the selectors matches."""
+        """The nodes that one of the selectors matches, cached."""
         if selectors not in self._matched:
             if self._labelled is None:
                 self._labelled = LabelIndex(

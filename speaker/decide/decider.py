@@ -413,7 +413,7 @@ class Decider(DecisionState):
         if self.config is not None and self.config.peers:
             self._queue_anycast(None, "nodeChanged")
         pools = self.config.pools if self.config is not None and self.node in relabelled else ()
-        selection_changed = self._advertising.nodes_changed(relabelled)
+        selection_changed = self._advertising.update_nodes(relabelled)
         if selection_changed or any(
             advertisement.node_selectors for pool in pools for advertisement in pool.advertisements
         ):
@@ -449,7 +449,7 @@ class Decider(DecisionState):
 
     def _resolve(self, key: str, cause: str) -> None:
         old = self._views.get(key)
-        view = self._build_view(key)
+        view = self._renew_view(key)
         relayed = view.addresses if view is not None and view.spread and view.local else ()
         self._relayed.set_service(
             key, {address.version for address in relayed if self._announced_by(address, key) & ANYCAST}
@@ -498,8 +498,11 @@ class Decider(DecisionState):
             self._narrowed(dataclasses.replace(view, addresses=elected), elected[0], LAYER2)
         )
 
-    def _build_view(self, key: str) -> ServiceView | None:
-        """Build the election's view of a Service, with only its advertised addresses. None if it has none."""
+    def _renew_view(self, key: str) -> ServiceView | None:
+        """Build the election's view of a Service, with only its advertised addresses. None if it has none.
+
+        This consumes the Service's recalled addresses, and updates its last addresses and its warm-up.
+        """
         service = self.services.get(key)
         reborn = key in self._reborn
         self._reborn.discard(key)
@@ -559,7 +562,7 @@ class Decider(DecisionState):
             return
         pool = self.pool_of(address)
         for protocol, offers in self._offers.items():
-            users = self._announced_here(address, protocol, pool)
+            users = self._update_announced_here(address, protocol, pool)
             if pool is None or not users:
                 offers.pop(address, None)
                 continue
@@ -575,8 +578,11 @@ class Decider(DecisionState):
         else:
             self._offers[LAYER2].pop(address, None)
 
-    def _announced_here(self, address: Address, protocol: str, pool: Pool | None) -> Collection[str]:
-        """The Services for which this node must announce the address with a protocol."""
+    def _update_announced_here(self, address: Address, protocol: str, pool: Pool | None) -> Collection[str]:
+        """Return the Services for which this node must announce the address with a protocol.
+
+        For an anycast protocol, also update or forget what is recorded about the address's announcers.
+        """
         applies = pool is not None and protocol in pool.protocols
         if protocol not in ANYCAST:
             return self._users.get(address, ()) if applies and self._owners.get(address) == self.node else ()

@@ -90,7 +90,7 @@ class ServiceEndpoints:
         """Return the EndpointSlices for the election.
 
         Above the endpoint limit, return one summary slice with an endpoint for each distinct (node, ready, serving)
-        state.
+        state. The tally of these states is cached.
         """
         if not self.past_limit:
             self._tally = None

@@ -278,7 +278,7 @@ class DecisionState:
         return interfaces_of(self.advertised(address, self.node))
 
     def pools_over_nodes(self) -> Mapping[str, str]:
-        """A warning for each pool that contains node addresses, by pool name."""
+        """A warning for each pool that contains node addresses, by pool name, cached."""
         if self._over_nodes is None:
             self._over_nodes = pools_over_nodes(self.pool_of, self.election.homes)
         return self._over_nodes
@@ -347,7 +347,7 @@ class DecisionState:
         return self._nodes.keys()
 
     def node_addresses(self) -> frozenset[str]:
-        """The Nodes' own addresses, as text."""
+        """The Nodes' own addresses, as text, cached."""
         if self._node_addresses is None:
             self._node_addresses = frozenset(map(str, self.election.homes))
         return self._node_addresses

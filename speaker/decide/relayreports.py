@@ -77,8 +77,11 @@ class RelayReporter:
         self._unreached: list[tuple[int, set[str] | None]] = []
         """Each segment's IP version and unverified neighbours, cached because `report` runs at every tick."""
 
-    def report(self, segments: Iterable[HopSegment], reports: RelayReports, now: float) -> RelayReport:
-        """Build this node's relay report from its `segments` and the members' `reports`. `now` is monotonic seconds."""
+    def update_report(self, segments: Iterable[HopSegment], reports: RelayReports, now: float) -> RelayReport:
+        """Build this node's relay report from its `segments` and the members' `reports`.
+
+        Also record since when each neighbour has been unreachable. `now` is monotonic seconds.
+        """
         works: dict[int, bool] = {}
         unproven: set[str] = set()
         inputs = (list(segments), self.proven)

@@ -109,8 +109,8 @@ class EndpointWarmup:
 
     def answered(self, key: str, *, lags: bool) -> None:
         """Record a health check's result. `lags`: kube-proxy has not programmed the Service's new endpoint yet."""
-        was_asked = self._lags.pop(key, None) is not None
-        if was_asked and lags:
+        asked = self._lags.pop(key, None)
+        if asked is not None and lags:
             self._lags[key] = True
 
     @property

@@ -158,7 +158,7 @@ class Causes:
         self._restored: dict[str, Cause] = {}
         self._maintained: set[str] = set()
 
-    def member(self, name: str, event: str) -> None:
+    def record_member(self, name: str, event: str) -> None:
         """Record a membership event. `event` is its name in the log, such as `memberDead`."""
         if event in _OF_GONE:
             self._gone[name] = _OF_GONE[event]
@@ -199,7 +199,7 @@ class Causes:
             self._restored[name] = Cause.LINK_RESTORED
         return changed
 
-    def api_yield(self, name: str, yielded: Collection[Network]) -> None:
+    def record_api_yield(self, name: str, yielded: Collection[Network]) -> None:
         """Record what a live member gives up because its API server is not ready."""
         if yielded:
             self._api_yielded[name] = yielded
@@ -213,7 +213,7 @@ class Causes:
         self._gone = {name: cause for name, cause in self._gone.items() if exists(name)}
         self._maintained = set(filter(exists, self._maintained))
 
-    def attribute(self, change: OwnerChange, in_maintenance: Callable[[str], bool]) -> Cause:
+    def record_change(self, change: OwnerChange, in_maintenance: Callable[[str], bool]) -> Cause:
         """Return the cause of one change of owner, and remember a previous owner that is in maintenance."""
         if not change.services:
             return Cause.RELEASED
@@ -223,10 +223,11 @@ class Causes:
             return Cause.API_SERVER_NOT_READY
         lost = None
         if change.previous is not None:
-            lost = self._attribute_to_previous(change.previous, in_maintenance)
+            lost = self._record_previous(change.previous, in_maintenance)
         return lost or self._of_owner(change.owner, change.reason)
 
-    def _attribute_to_previous(self, name: str, in_maintenance: Callable[[str], bool]) -> Cause | None:
+    def _record_previous(self, name: str, in_maintenance: Callable[[str], bool]) -> Cause | None:
+        """Return why the previous owner lost an address, if known, and remember it if it is in maintenance."""
         if name in self._gone:
             return self._gone[name]
         if name in self._lossy:
@@ -245,7 +246,7 @@ class Causes:
             return Cause.MAINTENANCE_OVER
         return _OF_ELECTION.get(reason, Cause.UNKNOWN)
 
-    def settled(self, in_maintenance: Callable[[str], bool]) -> None:
+    def forget_ended_maintenance(self, in_maintenance: Callable[[str], bool]) -> None:
         """Forget the nodes whose maintenance has ended, so that later moves are not attributed to it.
 
         Call it when no election is pending.

@@ -121,12 +121,12 @@ class Journal:
 
     # Recording events of ring members, BGP sessions and this node
 
-    def joined(self, now: float) -> None:
+    def record_join(self, now: float) -> None:
         """Record when the speaker joined the ring, or started to run without one."""
         if self._joined is None:
             self._joined = now
 
-    def heard(self, name: str, at: float, delays: Iterable[str] = ()) -> None:
+    def record_heard(self, name: str, at: float, delays: Iterable[str] = ()) -> None:
         """Record `at` as the time of the last sign of life of a member that has missed a heartbeat.
 
         `delays` are the reason codes for why this node has not yet reported the member as failed.
@@ -140,16 +140,16 @@ class Journal:
         """Return the members that have recently missed a heartbeat, but are not declared dead."""
         return {name for name in self._last_seen if not self._causes.is_gone(name)}
 
-    def recovered(self, name: str) -> None:
+    def record_recovery(self, name: str) -> None:
         """Forget when a member was last seen before it missed heartbeats, because it is responding again.
 
         Otherwise a later failure of the member would be dated from that old timestamp.
         """
         self._last_seen.pop(name, None)
 
-    def member(self, name: str, event: str, by: str, now: float) -> None:
+    def record_member(self, name: str, event: str, by: str, now: float) -> None:
         """Record a membership event by its name in the log. `by` is the member that reported the failure, if any."""
-        self._causes.member(name, event)
+        self._causes.record_member(name, event)
         if event == "memberDead" and name in self._last_seen:
             self._note(
                 "local", self._last_seen[name], "lastHeard", name, " ".join(sorted(self._delays[name]))
@@ -160,7 +160,7 @@ class Journal:
         if self._joined is not None and event != "memberUpdated":
             self._note("members", now, event.removeprefix("member").lower(), name, by)
 
-    def eligibility(self, name: str, now: float, *, full: bool, lossy: bool = False) -> None:
+    def record_eligibility(self, name: str, now: float, *, full: bool, lossy: bool = False) -> None:
         """Record a live member's change of eligibility as the journal event `limited` or `restored`.
 
         `full` is false if the member is barred from some or all addresses, for example after a link failure. `lossy`
@@ -172,16 +172,16 @@ class Journal:
             for log in ("members", "local") if name == self._node else ("members",):
                 self._note(log, now, "restored" if full else "limited", name)
 
-    def api_yield(self, name: str, yielded: Collection[Network]) -> None:
+    def record_api_yield(self, name: str, yielded: Collection[Network]) -> None:
         """Set what a member gives up because its API server is not ready. That is named as the cause of the move."""
-        self._causes.api_yield(name, yielded)
+        self._causes.record_api_yield(name, yielded)
 
-    def session(self, peer: str, event: str, error: str, now: float) -> None:
+    def record_session(self, peer: str, event: str, error: str, now: float) -> None:
         """Record an event of a BGP session. `event` is its name in the log, such as `sessionDown`."""
         self._note("local", now, event, peer, error)
-        self._unannounced.session(peer, self._time(now), established=event == "sessionUp")
+        self._unannounced.record_session(peer, self._time(now), established=event == "sessionUp")
 
-    def connections_reset(self, name: str, counts: Mapping[str, int], at: float, unanswered: int = 0) -> None:
+    def record_resets(self, name: str, counts: Mapping[str, int], at: float, unanswered: int = 0) -> None:
         """Record how many connections of the dead node `name` this node has ended since `at`, by kind of target.
 
         `unanswered` is the number of those connections whose client never answered.
@@ -189,12 +189,12 @@ class Journal:
         words = [f"{target}={count}" for target, count in counts.items()]
         self._note("local", at, "connectionsReset", name, " ".join([*words, f"unanswered:{unanswered}"]))
 
-    def stalled(self, what: str, at: float) -> None:
+    def record_stall(self, what: str, at: float) -> None:
         """Record that this node stopped answering at the time `at`, because one of its processes stalled."""
         if self._joined is not None and at > self._joined:
             self._note("local", at, "stalled", self._node, what)
 
-    def waiting(self, reason: str, now: float) -> None:
+    def record_wait(self, reason: str, now: float) -> None:
         """Record what this node waits for before it announces addresses.
 
         `reason` is a `WaitStatus.reason` for the service proxy or Pod network, "relay" for the relay, or empty for
@@ -204,7 +204,7 @@ class Journal:
             self._waiting = reason
             self._note("local", now, "waiting", self._node, reason)
 
-    def deaf(self, start: float, end: float) -> None:
+    def record_deafness(self, start: float, end: float) -> None:
         """Record that this node may have missed other nodes' ARP or NDP frames between `start` and `end`."""
         if self._deaf_until is None:
             self._note("local", start - DEAF_S, "deaf", self._node)
@@ -212,7 +212,7 @@ class Journal:
 
     # Recording the owner changes, announcements and withdrawals of addresses
 
-    def decided(self, decisions: Decisions, now: float) -> None:
+    def apply_decisions(self, decisions: Decisions, now: float) -> None:
         """Remember the cause of each change of owner, until the new owner announces the address."""
         shared: dict[Arrival, Arrival] = {}
         for elected in decisions.owner_changes:
@@ -225,7 +225,7 @@ class Journal:
                     self._due[address] = shared.setdefault(arrival, arrival)
                 continue
             previous = change.previous
-            cause = self._causes.attribute(change, self._in_maintenance)
+            cause = self._causes.record_change(change, self._in_maintenance)
             if owner is None:
                 self._vacate(address, previous, cause, now)
             elif address not in self._held or owner != self._node:
@@ -238,12 +238,12 @@ class Journal:
                 self._vacate(address, None, Cause.RELEASED, now)
             elif self._decider.owner(address) is not None:
                 self._vacant.discard(address)
-        self._unannounced.decided(decisions, self._time(now))
+        self._unannounced.apply_decisions(decisions, self._time(now))
         if not self._decider.pending:
             self._starting = False
-            self._causes.settled(self._in_maintenance)
+            self._causes.forget_ended_maintenance(self._in_maintenance)
 
-    def claiming(self, address: Address, reason: str, holder: str, silent: float | None) -> None:
+    def record_claim(self, address: Address, reason: str, holder: str, silent: float | None) -> None:
         """Update the pending entry for an address that this node is taking over, with its claim's new `reason`.
 
         `holder` is the node that answers ARP or NDP for the address. `silent` is when it stopped answering, if it has.
@@ -261,13 +261,13 @@ class Journal:
             arrival = arrival._replace(previous=holder, cause=cause, silent=None)
         self._due[address] = arrival._replace(reason=reason)
 
-    def claim_waits(self, address: Address, reason: str) -> None:
+    def record_claim_wait(self, address: Address, reason: str) -> None:
         """Record a reason that delays this node's announcement of an address."""
         arrival = self._due.get(address)
         if arrival is not None and reason in CLAIM_WAITS and reason not in arrival.waited:
             self._due[address] = arrival._replace(waited=(*arrival.waited, reason))
 
-    def announced(self, address: Address, at: float) -> Arrival | None:
+    def record_announcement(self, address: Address, at: float) -> Arrival | None:
         """Record that this node has announced an address, and return why it did.
 
         Returns None if the address was already announced, or no Service has it.
@@ -287,7 +287,7 @@ class Journal:
                 self.takeovers.add(max(0.0, at - since))
         return arrival
 
-    def withdrawn(self, address: Address, reason: str, at: float) -> None:
+    def record_withdrawal(self, address: Address, reason: str, at: float) -> None:
         """Record that this node no longer answers ARP or NDP for an address."""
         if address not in self._held:
             return
@@ -296,7 +296,7 @@ class Journal:
         if self._decider.owner(address) == self._node:
             self._due[address] = Arrival(self._node, self._node, INTERRUPTED.get(reason, Cause.TWO_OWNERS))
 
-    def sighted(self, address: Address, node: str, at: float) -> None:
+    def record_sighting(self, address: Address, node: str, at: float) -> None:
         """Record that another node has sent gratuitous ARP or NDP for an address.
 
         Unless this speaker has just elected that node, the entry is delayed: an election may yet reveal the cause.
@@ -306,7 +306,8 @@ class Journal:
             return
         # Record the address's queued announcements before this one. Frames that were read together have equal
         # timestamps, so only the order of the entries shows which came last.
-        for sighting in (*self._unexplained.pop(address, ()), (node, at)):
+        queued = self._unexplained.pop(address, ())
+        for sighting in (*queued, (node, at)):
             self._add_sighting(address, *sighting)
 
     def tick(self, now: float) -> None:

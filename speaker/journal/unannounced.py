@@ -42,14 +42,14 @@ class UnannouncedAddresses:
         self._batches = 0
         self._to_check: list[Address] = []
 
-    def decided(self, decisions: Decisions, at: float) -> None:
+    def apply_decisions(self, decisions: Decisions, at: float) -> None:
         """Check the addresses and Services that a batch of decisions has evaluated."""
         addresses: list[Address] = []
         for key in decisions.services:
             addresses += self._reindex(key)
         self._check((*addresses, *decisions.touched), at)
 
-    def session(self, peer: str, at: float, *, established: bool) -> None:
+    def record_session(self, peer: str, at: float, *, established: bool) -> None:
         """Note the state of a BGP session. If it was this node's first or last, all BGP addresses are checked."""
         self._established[peer] = established
         without_session = not any(self._established.values())

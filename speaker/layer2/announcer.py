@@ -146,7 +146,7 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
     # Passing the election's decisions to the responder, and periodic work
 
     @override
-    def decided(self, decisions: Decisions) -> list[Notice]:
+    def apply_decisions(self, decisions: Decisions) -> list[Notice]:
         """Pass the changes to the responder."""
         decisions = decisions.by(self.protocol).of(self.version)
         if decisions.table:
@@ -163,14 +163,15 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
             self._responder.confine(addresses, names)
             for address in addresses if names else ():
                 for name in set(self.announced.interfaces(address)) - names:
-                    notices += self.announced.left(address, name)
-        self.claims.decided(decisions, decisions.table or (), self._decider.owner)
+                    notices += self.announced.remove_interface(address, name)
+        self.claims.apply_decisions(decisions, decisions.table or (), self._decider.owner)
         ended = self._restrictions.drop_unused(decisions.touched)
         if ended:
             self._responder.confine(ended, ())
         if decisions.table is not None:
             self.facts.lease = "valid"
-        return notices + self.announced.decided(decisions)
+        notices += self.announced.apply_decisions(decisions)
+        return notices
 
     @override
     def tick(self, now: float) -> None:
@@ -213,7 +214,7 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
             return
         stalled = False
         if self._responder.pid:
-            stalled = self._watchdog.check(unread(self._responder.fileno()))
+            stalled = self._watchdog.count_check(unread(self._responder.fileno()))
         if stalled:
             log.error(
                 "responderStandsStill", pid=self._responder.pid, msg="it reads nothing; this speaker ends"
@@ -235,7 +236,8 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
             self._responder.forget_addresses(expired)
 
     def _warn_of_missing_interfaces(self) -> None:
-        for address in self._restrictions.check_interfaces(self.facts.interfaces):
+        stranded = self._restrictions.update_stranded(self.facts.interfaces)
+        for address in stranded:
             message = (
                 f'the interfaces specified by LB IP "{address}" doesn\'t exist in assigned node "{self._decider.node}" '
                 'with protocol "layer2"'
@@ -438,10 +440,10 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
 
     def heard(self, event: ResponderEvent) -> None:
         """Handle one report of the responder."""
-        write = self._journaling.translate(event, time.monotonic())
+        write = self._journaling.handle_event(event, time.monotonic())
         if write is not None:
             self._loop.emit([JournalWrite(write)])
-        withdrawn = self._resumption.heard(event)
+        withdrawn = self._resumption.handle_event(event)
         if withdrawn:
             self._loop.emit(withdrawn)
         self._apply(event)
@@ -454,7 +456,7 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
             case AddressAnnounced():
                 self._on_wire(event)
             case Withdrawn():
-                emit(announced.silenced(event.address))
+                emit(announced.remove_address(event.address))
                 if self._leaving and not announced.addresses():
                     self._handed_over.set()
             case InterfacesChanged():
@@ -472,7 +474,7 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
                 else:
                     message = "no interface with an IPv6 address: other nodes announce those of Services"
                     log.warning("interfacesChanged", interfaces=(), msg=message)
-                emit(announced.interfaces_changed(facts.interfaces))
+                emit(announced.set_interfaces(facts.interfaces))
                 self._loop.emit([LinksChanged()])
             case InterfaceFailed():
                 log.warning("interfaceFailed", interface=event.interface, error=event.detail)
@@ -482,7 +484,7 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
                 line = self.claims.record_claim(event, time.monotonic())
                 if line is not None:
                     emit([line])
-                emit(announced.claim_changed(event.address))
+                emit(announced.withdraw_if_silent(event.address))
             case ForeignAnswer():
                 self._conflict(event)
             case MemberEvidence():
@@ -506,7 +508,7 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
         """The first gratuitous frame for an address was sent on an interface."""
         if not self._resumption.is_repeat(event.address, event.interface):
             log.info("announced", ip=event.address, interface=event.interface)
-        notices = self._resumption.reported(event.address, event.interface, time.monotonic())
+        notices = self._resumption.record_announcement(event.address, event.interface, time.monotonic())
         self._loop.emit([AddressClaimed(event.address, event.at), *notices])
 
     def _process(
@@ -525,7 +527,7 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
             case LeaseExpired():
                 facts.lease = "expired"
                 facts.leases_expired = facts.leases_expired + 1
-                silenced = self._resumption.lease_expired(time.monotonic())
+                silenced = self._resumption.interrupt_all(time.monotonic())
                 log.error(
                     "leaseExpired", addresses=silenced, msg="no renewal came in time; this node fell silent"
                 )

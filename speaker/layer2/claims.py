@@ -370,7 +370,7 @@ class Claims:
 
     # Claiming and releasing addresses according to the election's decisions
 
-    def decided(
+    def apply_decisions(
         self,
         decisions: Decisions,
         table: Collection[Address],

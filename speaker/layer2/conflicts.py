@@ -45,5 +45,6 @@ class ConflictEvents:
             about = service, event.address, event.mac, event.contest
             if self._limiter.tell(about, now) is None:
                 continue
-            if not self._record(service, kind, reason, message):
+            queued = self._record(service, kind, reason, message)
+            if not queued:
                 self._limiter.forget(about)

@@ -57,8 +57,8 @@ class InterfaceRestrictions:
         found = (address for address in self._stranded if address in self._restricted)
         return {str(address): tuple(sorted(self._restricted[address])) for address in found}
 
-    def check_interfaces(self, interfaces: Collection[str]) -> set[Address]:
-        """Find this node's addresses that may be announced on none of `interfaces`. Return the newly affected ones."""
+    def update_stranded(self, interfaces: Collection[str]) -> set[Address]:
+        """Record this node's addresses that may be announced on none of `interfaces`. Return the new ones."""
         decider = self._decider
         before = self._stranded
         self._stranded = {

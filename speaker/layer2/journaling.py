@@ -47,20 +47,21 @@ class Journaling:
         self._announced = announced
         self._stall: Stalled | None = None
 
-    def translate(self, event: ResponderEvent, now: float) -> Write | None:
+    def handle_event(self, event: ResponderEvent, now: float) -> Write | None:
         """Return a function that records a responder event in the journal, or None if there is nothing to record.
 
-        An announcement by this node gives None, because the main loop records it.
+        An announcement by this node gives None, because the main loop records it. A stall is also remembered, to date a
+        watchdog expiry that follows it.
         """
         match event:
             case Sighted(address, name, at):
-                return lambda journal: journal.sighted(address, self._claims.name_of(name), at)
+                return lambda journal: journal.record_sighting(address, self._claims.name_of(name), at)
             case ClaimChanged():
                 return lambda journal: self._changed(journal, event, now)
             # Record a withdrawal here only for an address without a claim. Otherwise a ClaimChanged event follows,
             # which records it with the exact reason.
             case Withdrawn(address) if self._claims.view(address) is None:
-                return lambda journal: journal.withdrawn(address, "notOurs", now)
+                return lambda journal: journal.record_withdrawal(address, "notOurs", now)
             case LeaseExpired(at):
                 addresses = self._announced.addresses()
                 return lambda journal: _expired(journal, addresses, at, self._stalled_since(at))
@@ -68,9 +69,9 @@ class Journaling:
                 self._stall = event
                 return lambda journal: _stalled(journal, at, seconds)
             case MemberEvidence(name, Answer.ANSWERED):
-                return lambda journal: journal.heard(self._claims.name_of(name), now)
+                return lambda journal: journal.record_heard(self._claims.name_of(name), now)
             case MemberEvidence(_, Answer.SILENT, proven=False):
-                return lambda journal: journal.deaf(now, now)
+                return lambda journal: journal.record_deafness(now, now)
             case _:
                 return None
 
@@ -83,22 +84,22 @@ class Journaling:
         reason = word_of(event.reason)
         if event.state not in ANSWERING:
             stalled_at = self._stalled_since(now) if event.reason is Reason.FENCED else None
-            journal.withdrawn(event.address, reason, stalled_at or now)
-            journal.claim_waits(event.address, reason)
+            journal.record_withdrawal(event.address, reason, stalled_at or now)
+            journal.record_claim_wait(event.address, reason)
         # With OTHER_ASKS, the other member is only probing for the address too, so it is not a previous owner.
         holder = self._claims.name_of(event.holder) if event.reason is not Reason.OTHER_ASKS else ""
         silent = now - _SILENT_S if event.reason is Reason.HOLDER_SILENT else None
         if holder or silent is not None or event.state in ANSWERING:
-            journal.claiming(event.address, reason, holder, silent)
+            journal.record_claim(event.address, reason, holder, silent)
 
 
 def _stalled(journal: Journal, at: float, seconds: float) -> None:
-    journal.stalled(f"the responder did not run for {seconds:.2f} s", at - seconds)
-    journal.deaf(at - seconds, at)
+    journal.record_stall(f"the responder did not run for {seconds:.2f} s", at - seconds)
+    journal.record_deafness(at - seconds, at)
 
 
 def _expired(journal: Journal, addresses: Collection[Address], at: float, stalled: float | None) -> None:
     if stalled is None:
-        journal.stalled("the speaker did not renew the responder's lease", at)
+        journal.record_stall("the speaker did not renew the responder's lease", at)
     for address in addresses:
-        journal.withdrawn(address, "leaseExpired", stalled or at)
+        journal.record_withdrawal(address, "leaseExpired", stalled or at)

@@ -36,13 +36,13 @@ class Resumption:
         self._resumed = 0
         self._until = 0.0
 
-    def lease_expired(self, now: float) -> int:
+    def interrupt_all(self, now: float) -> int:
         """Mark all addresses as withdrawn after a watchdog expiry, but defer the log lines. Return their number."""
         addresses = self._announced.addresses()
         for address in addresses:
             self._deferred.setdefault(address, [])
             self._interfaces.setdefault(address, set()).update(self._announced.interfaces(address))
-        for notice in self._announced.lease_expired():
+        for notice in self._announced.withdraw_after_expiry():
             self._deferred[notice.offer.ip].append(notice)
         self._resumed = 0
         self._until = now + RESUME_S
@@ -52,13 +52,13 @@ class Resumption:
         """Whether this announcement only resumes one that the watchdog timer interrupted, and so needs no log line."""
         return interface in self._interfaces.get(address, ())
 
-    def reported(self, address: Address, interface: str, now: float) -> Sequence[Notice]:
+    def record_announcement(self, address: Address, interface: str, now: float) -> Sequence[Notice]:
         """Record that an address was announced on an interface, and return the notices to log for its Services.
 
         If the responder's watchdog timer had interrupted the address, its withdrawals have not been logged yet. They
         come first in the result, except for the Services that are now announced again.
         """
-        notices = self._announced.reported(address, interface)
+        notices = self._announced.add_interface(address, interface)
         if address not in self._interfaces or not self._announced.is_announcing(address):
             return notices
         self._interfaces[address].discard(interface)
@@ -71,10 +71,11 @@ class Resumption:
             *(ServiceAnnounced(each.offer, resumed=each.offer in resumed) for each in notices),
         ]
 
-    def heard(self, event: ResponderEvent) -> list[Notice]:
-        """Return an interrupted address's unlogged withdrawals, if `event` shows that it will not simply resume.
+    def handle_event(self, event: ResponderEvent) -> list[Notice]:
+        """Stop waiting for an interrupted address if `event` shows that it will not simply resume.
 
-        That is the case if this node has stopped claiming the address, or another node has answered for it.
+        That is the case if this node has stopped claiming the address, or another node has answered for it. Return the
+        address's unlogged withdrawals.
         """
         match event:
             case ClaimChanged(state=State.ASKING | State.ANNOUNCING, holder=b""):
@@ -99,7 +100,9 @@ class Resumption:
         """Return the overdue withdrawals, and the log line `announcingResumed` once no address is still interrupted."""
         if not self._interfaces and not self._resumed:
             return []
-        outputs: list[Notice | Line] = [*self.end(list(self._interfaces) if now >= self._until else ())]
+        outputs: list[Notice | Line] = []
+        if now >= self._until:
+            outputs += self.end(list(self._interfaces))
         if self._resumed and not self._deferred:
             outputs.append(Line("info", "announcingResumed", {"addresses": self._resumed}))
             self._resumed = 0

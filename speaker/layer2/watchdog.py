@@ -40,8 +40,8 @@ class Watchdog:
         self._checks = 0
         self._limit = STARTUP_CHECKS
 
-    def check(self, waiting: int) -> bool:
-        """Return whether the responder is stalled.
+    def count_check(self, waiting: int) -> bool:
+        """Count the checks in a row at which the responder has read nothing. Return whether it is stalled.
 
         Call it before sending, with the socket's unread bytes as `waiting`.
         """
@@ -54,5 +54,5 @@ class Watchdog:
         self._limit = STALLED_CHECKS
 
     def record_sent(self, waiting: int) -> None:
-        """Record the socket's unread bytes after a send, so that the next `check` can tell whether any were read."""
+        """Record the socket's unread bytes after a send, so that the next check can tell whether any were read."""
         self._unread = waiting

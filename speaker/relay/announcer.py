@@ -139,7 +139,7 @@ class Relay(Announcer, ReadinessCheck, Listener):
     # Input from the main loop
 
     @override
-    def decided(self, decisions: Decisions) -> list[Output]:
+    def apply_decisions(self, decisions: Decisions) -> list[Output]:
         """Queue the changed addresses.
 
         Their rules are planned later in the relay's task, so announcements do not wait.
@@ -410,7 +410,8 @@ class Relay(Announcer, ReadinessCheck, Listener):
             for reply in replies:
                 self._core.receive_reply(reply, now)
 
-        if replies := probes.receive():
+        replies = probes.receive()
+        if replies:
             self._input(receive)
 
     def _input(self, call: Callable[[float], None]) -> None:
@@ -446,7 +447,7 @@ class Relay(Announcer, ReadinessCheck, Listener):
         if (at := summary.first_at) is not None:
             self._emit(
                 JournalWrite(
-                    lambda journal: journal.connections_reset(
+                    lambda journal: journal.record_resets(
                         summary.node, summary.counts, at, summary.unanswered
                     )
                 )
@@ -543,7 +544,8 @@ async def _remove_rules(child: Child[Command, Event]) -> None:
     child.send(messages.Remove(1))
     while not child.ended:
         await anyio.wait_readable(child.fileno())
-        if any(isinstance(event, messages.Applied) for event in child.receive()):
+        events = child.receive()
+        if any(isinstance(event, messages.Applied) for event in events):
             child.hang_up()
             while running(child.pid):  # noqa: ASYNC110 - see `reap` for why this polls
                 await anyio.sleep(_POLL_S)

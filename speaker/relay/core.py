@@ -284,17 +284,17 @@ class RelayCore:
         return min((deadline for deadline in deadlines if deadline is not None), default=None)
 
     def take_outputs(self) -> list[Output]:
-        """The probes and commands to send, in order, and the changes to log."""
+        """Remove and return the probes and commands to send, in order, and the changes to log."""
         commands = self._commands
         self._commands = []
         self._node_probes.show_forwarding(self._pod_probes.forwarding)
-        return [
-            *self._node_probes.take_outputs(),
-            *self._pod_probes.take_outputs(),
-            *commands,
-            *self._resets.take_outputs(),
-            *self.reset_counts.take_outputs(),
-        ]
+        outputs: list[Output] = []
+        outputs += self._node_probes.take_outputs()
+        outputs += self._pod_probes.take_outputs()
+        outputs += commands
+        outputs += self._resets.take_outputs()
+        outputs += self.reset_counts.take_outputs()
+        return outputs
 
     @property
     def complete(self) -> bool:
@@ -420,7 +420,7 @@ class RelayCore:
     def _service_on(self, link: Link) -> bytes | None:
         """Return the Service address to put in a link's relay probes: the lowest one in the link's subnets.
 
-        If there is none, return the lowest Service address of the same IP version, or else None.
+        If there is none, return the lowest Service address of the same IP version, or else None. The result is cached.
         """
         if link not in self._services:
             networks = [
@@ -434,6 +434,7 @@ class RelayCore:
         return self._services[link]
 
     def _client_of(self, link: Link) -> bytes:
+        """Return the client address for a link's relay probes, cached."""
         if link not in self._clients:
             self._clients[link] = self._planner.networks.client_of(link)
         return self._clients[link]

@@ -95,10 +95,10 @@ class Eligibility:
         """
         for prefix in lost:
             self._prefixes.setdefault(prefix, FlapDamper(self._again_s))
-        changed = [self._whole.update(able, now, others=self._others(None))]
+        changed = self._whole.update(able, now, others=self._others(None))
         for prefix, ability in self._prefixes.items():
-            changed.append(ability.update(prefix not in lost, now, others=self._others(prefix)))
-        return any(changed)
+            changed |= ability.update(prefix not in lost, now, others=self._others(prefix))
+        return changed
 
     def tick(self, now: float) -> bool:
         """Mark recovered links as usable once their hold-down time is over. Return whether any link became usable."""

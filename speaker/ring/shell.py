@@ -530,8 +530,11 @@ class RingKeeper:
         async for first in ring.events:
             # Drain all queued events at once. An `await` for each would cost a loop iteration, and delay a failure
             # event.
-            waiting = range(ring.events.statistics().current_buffer_used)
-            for event in (first, *(ring.events.receive_nowait() for _ in waiting)):
+            events = [first]
+            for _ in range(ring.events.statistics().current_buffer_used):
+                queued = ring.events.receive_nowait()
+                events.append(queued)
+            for event in events:
                 self._heard(ring, event)
                 if (
                     isinstance(event, MemberJoined)
@@ -623,7 +626,9 @@ class RingKeeper:
         if self._met:
             why = next(iter(result.failed.values()), "")
             needs_ping = why or address in self._missed or address in self._reach.failed()
-            udp = await ring.ping(address, self._options.port) if needs_ping else True
+            udp = True
+            if needs_ping:
+                udp = await ring.ping(address, self._options.port)
             if missing and address not in self._missing():
                 return  # The peer has joined the ring meanwhile, so this attempt's result is obsolete.
             self._reach.tried(address, tcp=why, udp=udp, since=begun, now=anyio.current_time())

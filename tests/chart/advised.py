@@ -94,7 +94,8 @@ class Advised(Applications):
             meta = each["metadata"]
             key = f"{meta.get('namespace', 'default')}/{meta['name']}"
             body = {name: part for name, part in each.items() if name != "metadata"}
-            self.put(f"{each['kind'].lower()}s", key, meta.get("labels"), **body)["metadata"] |= meta
+            stored = self.put(f"{each['kind'].lower()}s", key, meta.get("labels"), **body)
+            stored["metadata"] |= meta
 
     def deploy(self, deployment: dict, **more) -> None:
         template = deployment["spec"]["template"]

@@ -109,7 +109,8 @@ class Capture:
                     packet = frame[IPv6].plen if self.ring.ipv6 else frame[IP].len - 4 * frame[IP].ihl
                     size = packet - 4 * segment.dataofs
                     if size:
-                        self._streams.setdefault(key, {})[segment.seq] = bytes(segment.payload)[:size]
+                        payloads = self._streams.setdefault(key, {})
+                        payloads[segment.seq] = bytes(segment.payload)[:size]
 
     def _datagram(self, source: str, target: str, sealed: bytes) -> None:
         plain = unseal(self.ring.key, sealed, b"")

@@ -32,7 +32,8 @@ def write_chart(directory, metallb):
             # As with MetalLB's chart, a roll waits for each speaker.
             probe = {"httpGet": {"path": "/metrics", "port": 7472}, "periodSeconds": 1}
             container = tree["spec"]["template"]["spec"]["containers"][0]
-            container.setdefault("readinessProbe", probe)["initialDelaySeconds"] = 3
+            readiness = container.setdefault("readinessProbe", probe)
+            readiness["initialDelaySeconds"] = 3
         text = yaml.safe_dump(tree)
         if tree["kind"] == WEBHOOKS:
             text = f"{{{{ if .Values.webhooks }}}}\n{text}{{{{ end }}}}\n"
@@ -74,7 +75,8 @@ def sync(release, chart, *flags):
     """
     rendered = list(objects(release.helm("template", "metallb", chart, *flags)).values())
     for tree in rendered:
-        tree["metadata"].setdefault("labels", {})["app.kubernetes.io/instance"] = "metallb"
+        own_labels = tree["metadata"].setdefault("labels", {})
+        own_labels["app.kubernetes.io/instance"] = "metallb"
     hooks = [tree for tree in rendered if "helm.sh/hook" in tree["metadata"].get("annotations", {})]
 
     def given(trees):

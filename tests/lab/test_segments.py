@@ -30,7 +30,8 @@ async def vips(stage: Stage) -> dict[str, dict[str, Any]]:
     for node, pod in (await stage.speaker_pods()).items():
         path = f"/api/v1/namespaces/{install.NAMESPACE}/pods/{pod.metadata.name}:{STATUS_PORT}/proxy/status"
         for vip in json.loads(await stage.lab.api.raw("GET", path))["vips"]:
-            found.setdefault(vip["address"], {})[node] = vip
+            by_node = found.setdefault(vip["address"], {})
+            by_node[node] = vip
     return found
 
 

@@ -190,7 +190,8 @@ def test_a_verdict_costs_few_hashes_and_one_commit(monkeypatch):
     count = 250
     for number in range(count):
         cluster.set_service(f"s{number}", VIPS[0] + number, on=["n2", "n3"])
-    kernel = cluster.start_all()["n1"].kernel
+    cluster.start_all()
+    kernel = cluster["n1"].kernel
     hashed = []
     digests = relay.digests
     digest = relay.digest
@@ -214,7 +215,8 @@ def test_a_large_verdict_changes_all_groups_at_once_and_needs_few_frames(monkeyp
     for number in range(count):
         on = [endpoint("n2", pod_ip("n9") + number), "n3"]
         cluster.set_service(f"s{number}", VIPS[0] + number, on=on)
-    kernel = cluster.start_all()["n1"].kernel
+    cluster.start_all()
+    kernel = cluster["n1"].kernel
     sent = []
     hops = []
     apply = kernel.apply

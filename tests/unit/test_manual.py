@@ -33,7 +33,7 @@ from tests.unit.pages import names, rows
 from tests.unit.speaker.states import state
 from vipring.daemon.https import SecureMetrics
 from vipring.daemon.secureflags import SecureOptions
-from vipring.daemon.server import with_build_info
+from vipring.daemon.server import add_build_info
 
 # -- the source -------------------------------------------------------------------------------------------
 
@@ -112,7 +112,7 @@ def test_every_kubernetes_event_is_explained_with_its_type() -> None:
 
 def test_every_metric_is_explained_with_its_labels() -> None:
     speaker = speaker_registry(replace(state(), ring_counters=Counters()))
-    controller = with_build_info(controller_registry(lambda: LeaderState(Reconciler()), Counts()))
+    controller = add_build_info(controller_registry(lambda: LeaderState(Reconciler()), Counts()))
     controller.register(SecureMetrics(SecureOptions(port=9120)))
     # These three have the suffix of no type, and their label only with a sample.
     shown = {re.sub(r"^(metallb_layer2_\w+)$", r"\1{ip}", name) for name in metrics(speaker)}

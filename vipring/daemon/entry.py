@@ -191,18 +191,18 @@ def _speaker(
     from speaker.boot.shell import has_just_booted
     from speaker.main import Speaker
     from speaker.metrics import registry
-    from vipring.daemon.server import Pages, with_build_info
+    from vipring.daemon.server import Pages, add_build_info
 
     async def main(live: Live) -> None:
         made = Speaker(options, responder, ndp=ndp, relay=relay, booted=has_just_booted())
         pages = Pages(
-            registry=with_build_info(registry(made.state, made.ready)),
+            registry=add_build_info(registry(made.state, made.ready)),
             ready=made.ready,
             healthy=made.healthy,
             status=made.status,
             prepare_status=made.prepare_status,
             journal=made.journal,
-            members=made.members.body,
+            members=made.members.serve,
             status_from=options.status_from,
         )
         await live(pages, made.run, made.stop)
@@ -226,12 +226,12 @@ def controller(argv: Sequence[str]) -> int:
         return fail("controller", str(error), error.status)
     configure(least=process.log_level)
     from controller.main import Controller
-    from vipring.daemon.server import Pages, with_build_info
+    from vipring.daemon.server import Pages, add_build_info
 
     async def main(live: Live) -> None:
         made = Controller(options)
         pages = Pages(
-            registry=with_build_info(made.registry()),
+            registry=add_build_info(made.registry()),
             ready=made.ready,
             healthy=made.check_health,
             status=made.status,
@@ -259,12 +259,12 @@ def reporter(argv: Sequence[str]) -> int:
     configure(least=process.log_level, node=options.node_name)
     from reporter.main import Reporter
     from reporter.metrics import registry
-    from vipring.daemon.server import Pages, with_build_info
+    from vipring.daemon.server import Pages, add_build_info
 
     async def main(live: Live) -> None:
         made = Reporter(options)
         pages = Pages(
-            registry=with_build_info(registry(made.core)),
+            registry=add_build_info(registry(made.core)),
             ready=made.ready,
             healthy=made.healthy,
             status=made.status,

@@ -47,23 +47,26 @@ def rfc3339(wall_ns: int) -> str:
     )
 
 
-def _stamp(_logger: object, _method: str, line: EventDict) -> EventDict:
+def _add_time(_logger: object, _method: str, line: EventDict) -> EventDict:
     line["ts"] = rfc3339(time.time_ns())
     return line
 
 
-def _caller(_logger: object, _method: str, line: EventDict) -> EventDict:
-    line["caller"] = f"{line.pop('filename', '?')}:{line.pop('lineno', 0)}"
+def _add_caller(_logger: object, _method: str, line: EventDict) -> EventDict:
+    filename = line.pop("filename", "?")
+    lineno = line.pop("lineno", 0)
+    line["caller"] = f"{filename}:{lineno}"
     return line
 
 
-def _operation(_logger: object, _method: str, line: EventDict) -> EventDict:
+def _rename_event(_logger: object, _method: str, line: EventDict) -> EventDict:
     """Rename the key `event` to `msg` in log lines that have the key `op` (MetalLB's key for an operation).
 
     structlog stores a log call's text under `event`, but in these lines the text is a message, not an event name.
     """
     if "op" in line and "event" in line:
-        line.setdefault("msg", line.pop("event"))
+        text = line.pop("event")
+        line.setdefault("msg", text)
     return line
 
 
@@ -195,9 +198,9 @@ def configure(out: BinaryIO | None = None, *, least: int = logging.INFO, **field
                 additional_ignores=["vipring.daemon.logs", "logging"],
             ),
             structlog.processors.format_exc_info,
-            _stamp,
-            _caller,
-            _operation,
+            _add_time,
+            _add_caller,
+            _rename_event,
             structlog.processors.JSONRenderer(serializer=_encode),
         ],
         wrapper_class=structlog.make_filtering_bound_logger(least),

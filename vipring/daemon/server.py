@@ -98,7 +98,7 @@ class _BuildInfo(Collector):
         return [info]
 
 
-def with_build_info(registry: CollectorRegistry) -> CollectorRegistry:
+def add_build_info(registry: CollectorRegistry) -> CollectorRegistry:
     """Add `vipring_build_info` to a process's metrics."""
     registry.register(_BuildInfo())
     return registry

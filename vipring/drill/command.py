@@ -196,11 +196,14 @@ def _drill(where: Where, key: str, how: DrillOptions, *, yes: bool, needs_tcp: b
             fail(f"--max-wait needs TCP, but the drill asks {key} by UDP: use --max-outage")
         for line in before(aim, by_hand=how.by_hand):
             typer.echo(line, err=True)
-        if not yes and not typer.confirm("Begin?", err=True):
-            fail("nothing was touched")
-        return aim, where.run(lambda client: act(Cluster(client, where), aim))
+        if not yes:
+            confirmed = typer.confirm("Begin?", err=True)
+            if not confirmed:
+                fail("nothing was touched")
+        played = where.run(lambda client: act(Cluster(client, where), aim))
     except DrillError as error:
         fail(where.advice(str(error)))
+    return aim, played
 
 
 def _tell(

@@ -90,7 +90,10 @@ class Exchange:
     def _parse(self, data: bytes) -> None:
         self._http.receive_data(data)
         try:
-            while self.result is None and (event := self._http.next_event()) is not h11.NEED_DATA:
+            while self.result is None:
+                event = self._http.next_event()
+                if event is h11.NEED_DATA:
+                    break
                 self._handle(event)
         except h11.RemoteProtocolError:
             self.result = Failure("invalid response" if data else "incomplete response")

@@ -301,7 +301,9 @@ async def load_balancers(client: ApiClient, model: type[S], reduce: Callable[[S]
         return reduce(service) if service.spec.type == "LoadBalancer" else None
 
     ask = partial(client.list, Ref("Service").path, cast("type[T]", model), limit=1000, read=read)
-    found = await _unless(HTTPStatus.BAD_REQUEST, ask(field_selector=LOAD_BALANCERS)) or await ask()
+    found = await _unless(HTTPStatus.BAD_REQUEST, ask(field_selector=LOAD_BALANCERS))
+    if not found:
+        found = await ask()
     return found[0]
 
 

@@ -323,7 +323,10 @@ class _Run(msgspec.Struct):
         )
         lines = ["set -e"]
         for number, (step, described) in enumerate(zip(move.steps, self.document.steps, strict=True), 1):
-            described.commands = [script.command(action) for action in step.actions]
+            described.commands = []
+            for action in step.actions:
+                command = script.add_command(action)
+                described.commands.append(command)
             lines += ["", f"# {number}. {' '.join(step.title.split())}", *described.commands]
         for path, text in script.files.items():
             try:

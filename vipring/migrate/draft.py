@@ -107,7 +107,7 @@ class Draft:
                 self.cluster[ref] = pruning.annotated(self.cluster[ref], changes)
         return actions
 
-    def label(self, wanted: Workload, program_in: Callable[[Tree], Workload]) -> None:
+    def label_pods(self, wanted: Workload, program_in: Callable[[Tree], Workload]) -> None:
         """Add a step that labels the Pods of vipring's chart, or of a different MetalLB, for replacement.
 
         A rollback would otherwise treat these Pods as already restored, because they have no REVISION label.
@@ -132,7 +132,7 @@ class Draft:
         }
         return Patch(ref, {"metadata": {"labels": labels}})
 
-    def release(self, owner: str, next_owner: str) -> list[Action]:
+    def set_release_owner(self, owner: str, next_owner: str) -> list[Action]:
         """Return patches that change the `owner` label of the Helm release's records, to hide or restore the release.
 
         Helm finds its records by that label.
@@ -153,7 +153,10 @@ class Draft:
             self.annotate(list(self.cluster), pruning.restoration),
         )
         self.step("Let the next upgrade change the fields that this move has written", fields)
-        self.step(f"Show the release {self._metallb.release} to Helm again", self.release("vipring", "helm"))
+        self.step(
+            f"Show the release {self._metallb.release} to Helm again",
+            self.set_release_owner("vipring", "helm"),
+        )
         self.step(f"Remove the Secret {SAVED}", self.delete([Ref("Secret", self._metallb.namespace, SAVED)]))
 
     def unite(self, rbac: Iterable[Tree]) -> list[Action]:
@@ -168,9 +171,11 @@ class Draft:
 
     def narrow(self, rbac: Store, others: Store) -> list[Action]:
         """Return actions that write the roles and bindings in `rbac`, and delete any that are only in `others`."""
-        return self.put(rbac.values()) + self.delete(ref for ref in reversed(others) if ref not in rbac)
+        actions = self.put(rbac.values())
+        actions += self.delete(ref for ref in reversed(others) if ref not in rbac)
+        return actions
 
-    def controller(self, wanted: Workload) -> None:
+    def replace_controller(self, wanted: Workload) -> None:
         """Add the step that replaces the controller.
 
         Two controllers must never allocate addresses at once. The step therefore uses the Recreate strategy, unless
@@ -178,17 +183,17 @@ class Draft:
         """
         self.step(f"Replace the controller by {wanted.image}", self._put_deployment(wanted))
 
-    def webhook_server(self, wanted: Workload) -> None:
+    def restore_webhook_server(self, wanted: Workload) -> None:
         """Add the steps that wait for frr-k8s's webhook server, and replace it if it differs from the --to manifest.
 
         Until that server is ready, the API server rejects the speakers' FRRConfigurations.
         """
         title = f"Wait for the webhook in {wanted.ref}"
         if self._from_file and FRR_K8S in wanted.ref.name:
-            self.label(wanted, controller_in)
-            self.step(
-                f"Replace {wanted.ref}" if self._differs(wanted) else title, self._put_deployment(wanted)
-            )
+            self.label_pods(wanted, controller_in)
+            if self._differs(wanted):
+                title = f"Replace {wanted.ref}"
+            self.step(title, self._put_deployment(wanted))
         elif not any(map(is_ready, wanted.pods(self.cluster).values())):
             self.step(title, [Ready(Pods(wanted.ref.namespace, wanted.selector))])
 
@@ -197,29 +202,27 @@ class Draft:
         live = Workload(self.cluster.get(wanted.ref, wanted.tree))
         shared = all(workload.requires_lease for workload in (wanted, live, *map(controller_in, pods)))
         strategy = at(wanted.tree, "spec", "strategy")
-        actions = self._template(wanted, "strategy", strategy if shared else RECREATE)
+        actions = self._put_template(wanted, "strategy", strategy if shared else RECREATE)
         if actions and not shared:
             self.move.refusals += checks.of_controllers(self.cluster, wanted)
         if actions or not any(revision_of(pod) == wanted.revision and is_ready(pod) for pod in pods):
             actions.append(Ready(_pods(wanted)))
         return actions + self._strategy(wanted.ref, "strategy", strategy)
 
-    def speakers_back(self, skipped: Collection[str], troubled: Collection[str]) -> None:
-        """Add the steps that restore MetalLB's speakers, passing `skipped` and `troubled` nodes on to `speakers`.
+    def restore_speakers(self, skipped: Collection[str], troubled: Collection[str]) -> None:
+        """Add the steps that restore MetalLB's speakers, passing `skipped` and `troubled` to `replace_speakers`.
 
         An earlier rollback with another --to manifest may have left frr-k8s Pods that hold BGP sessions. Each such Pod
         is kept until the speaker on its node is replaced.
         """
         daemons = [*map(Workload, self._metallb.frr_daemons)] if self._from_file else []
         for daemon in filter(self._differs, daemons):
-            self.label(daemon, speaker_in)
+            self.label_pods(daemon, speaker_in)
             observed = Observed(daemon.ref, spared=len(of_kind(self.cluster, "Node")))
-            self.step(
-                f"Correct {daemon.ref}; no Pod is replaced yet",
-                [*self._template(daemon, "updateStrategy", _BY_HAND), observed],
-            )
-        self.label(self._metallb.speaker, speaker_in)
-        self.speakers(self._metallb.speaker, skipped, troubled)
+            actions = self._put_template(daemon, "updateStrategy", _BY_HAND)
+            self.step(f"Correct {daemon.ref}; no Pod is replaced yet", [*actions, observed])
+        self.label_pods(self._metallb.speaker, speaker_in)
+        self.replace_speakers(self._metallb.speaker, skipped, troubled)
         for daemon in daemons:
             self.step(
                 f"Give {daemon.ref} its update strategy back",
@@ -228,7 +231,7 @@ class Draft:
         left = [ref for node in of_kind(self.cluster, "Node") for ref in self._surplus_frr(node.name)]
         self.step("Remove frr-k8s from the remaining nodes", self.delete(left, wait=False))
 
-    def speakers(self, wanted: Workload, skipped: Collection[str], troubled: Collection[str]) -> None:
+    def replace_speakers(self, wanted: Workload, skipped: Collection[str], troubled: Collection[str]) -> None:
         """Add the steps that replace the speakers one node at a time.
 
         Already replaced speakers are checked first. Next come unready speakers and those on `troubled` nodes, which
@@ -240,7 +243,9 @@ class Draft:
         if strategy.get("type") == _BY_HAND["type"]:
             strategy = at(self._metallb.daemon_set, "spec", "updateStrategy")
         any_old = any(revision_of(pod) != wanted.revision for pod in pods.values())
-        self._speakers_template(wanted, len(set(skipped) - set(map(node_of, pods.values()))), any_old=any_old)
+        self._write_speakers_template(
+            wanted, len(set(skipped) - set(map(node_of, pods.values()))), any_old=any_old
+        )
         up = {ref.name for ref, node in of_kind(self.cluster, "Node").items() if is_ready(node)} - set(
             skipped
         )
@@ -271,22 +276,25 @@ class Draft:
                 )
             elif old or (unfinished and node in up and not is_ready(pod)):
                 self.move.refusals += checks.of_taints(self.cluster[Ref("Node", "", node)], wanted)
-                self.step(f"Replace the speaker on {node}", [Delete(ref), *self._frr(wanted, node), *ready])
+                frr = self._remove_or_restart_frr(wanted, node)
+                self.step(f"Replace the speaker on {node}", [Delete(ref), *frr, *ready])
             elif unfinished and node in up:
-                frr = self._frr(wanted, node) if wanted.ours or not self._frr_is_right(node) else []
+                frr = []
+                if wanted.ours or not self._frr_is_right(node):
+                    frr = self._remove_or_restart_frr(wanted, node)
                 self.step(f"Check the speaker on {node}", [*frr, *ready])
         self.step(
             f"Give {wanted.ref} its update strategy back",
             self._strategy(wanted.ref, "updateStrategy", strategy),
         )
 
-    def _speakers_template(self, wanted: Workload, spared: int, *, any_old: bool) -> None:
+    def _write_speakers_template(self, wanted: Workload, spared: int, *, any_old: bool) -> None:
         """Add the step that writes the speakers' new Pod template without replacing any Pod.
 
         The step waits until at most `spared` nodes lack a speaker Pod, because the cluster may be rejecting new Pods.
         """
         live = Workload(self.cluster.get(wanted.ref, wanted.tree))
-        actions = self._template(wanted, "updateStrategy", _BY_HAND)
+        actions = self._put_template(wanted, "updateStrategy", _BY_HAND)
         # If a rollback has no Pod to replace, do not wait for the nodes that currently have no speaker Pod.
         observed = Observed(wanted.ref, spared if wanted.ours or any_old else live.lacking)
         if wanted.ours and not live.ours and (why := checks.without_pod(live, spared)):
@@ -325,7 +333,7 @@ class Draft:
             refs += [ref for ref in pods if FRR_K8S in ref.name and node_of(pods[ref]) == node]
         return [ref for ref in refs if ref in self.cluster]
 
-    def _frr(self, wanted: Workload, node: str) -> list[Action]:
+    def _remove_or_restart_frr(self, wanted: Workload, node: str) -> list[Action]:
         """Return actions that remove frr-k8s from `node`, or restart it there during a rollback.
 
         Left running, frr-k8s would keep the node's BGP sessions and the BFD ports. After a rollback it must restart to
@@ -344,7 +352,7 @@ class Draft:
                 actions += [End(pods), Ready(pods)]
         return actions
 
-    def _template(self, wanted: Workload, key: str, strategy: Tree) -> list[Action]:
+    def _put_template(self, wanted: Workload, key: str, strategy: Tree) -> list[Action]:
         live = Workload(self.cluster.get(wanted.ref, {}))
         program = wanted.revision, wanted.ours, wanted.image
         if live.tree and (live.revision, live.ours, live.image) == program and not self._differs(wanted):

@@ -138,12 +138,12 @@ def forward(
         draft.step(
             "Let BGP peers keep the routes of both families", [*routers.both_families(cluster, metallb)]
         )
-    draft.controller(new_controller)
+    draft.replace_controller(new_controller)
     draft.step(
         "Remove the DaemonSet of frr-k8s; each Pod stays until its node's turn",
         draft.delete(stored(metallb.frr_daemons), orphan=True),
     )
-    draft.speakers(new_speaker, skipped, troubled)
+    draft.replace_speakers(new_speaker, skipped, troubled)
     _remove_left(draft, metallb)
     draft.step("Take away the rights that only MetalLB needed", draft.narrow(rbac, replaced))
     if keep_helm:
@@ -183,8 +183,8 @@ def back(
     missing = [tree for tree in (*metallb.leftovers, *metallb.frr_daemons) if ref_of(tree) not in cluster]
     draft.step(f"Bring back {few(map(str, reversed(stored(missing))))}", draft.put(missing))
     for server in map(Workload, of_kind(stored(metallb.leftovers), "Deployment").values()):
-        draft.webhook_server(server)
-    draft.speakers_back(skipped, troubled)
+        draft.restore_webhook_server(server)
+    draft.restore_speakers(skipped, troubled)
     if Ref(CRD, "", Ref(L2_STATUS.name).resource) in stored(metallb.crds).keys() & cluster.keys():
         # Delete the ServiceL2Status objects. A MetalLB 0.14 speaker would try to update an object written for another
         # node, and fail because the field `node` is immutable.
@@ -193,19 +193,17 @@ def back(
         )
     # Restore the CRDs before MetalLB's controller, which writes its certificate into the CRD of BGPPeer.
     draft.step("Bring back MetalLB's CRDs; their objects stay", draft.put(metallb.crds))
-    draft.label(metallb.controller, controller_in)
-    draft.controller(metallb.controller)
+    draft.label_pods(metallb.controller, controller_in)
+    draft.replace_controller(metallb.controller)
     draft.step("Bring back MetalLB's webhooks", draft.put(metallb.webhooks))
     kept = stored(metallb.crds + metallb.leftovers)
     configuring = {Ref(kind.name).resource for kind in CONFIGURING}
     controller = Workload(cluster.get(metallb.controller.ref, metallb.deployment))
     added = [ref for ref in CRDS if ref not in kept and ref.name not in configuring]
-    draft.step(
-        "Take away the rights and objects that only vipring needed",
-        # In a rollback to a Helm revision (--to), keep vipring's roles: Helm deletes them with vipring's chart.
-        draft.narrow(stored(metallb.rbac), {} if to else _rbac(shipped, metallb, controller))
-        + draft.delete([*added, Ref("Lease", namespace, lease_name(controller.setting("lb-class")))]),
-    )
+    # In a rollback to a Helm revision (--to), keep vipring's roles: Helm deletes them with vipring's chart.
+    actions = draft.narrow(stored(metallb.rbac), {} if to else _rbac(shipped, metallb, controller))
+    actions += draft.delete([*added, Ref("Lease", namespace, lease_name(controller.setting("lb-class")))])
+    draft.step("Take away the rights and objects that only vipring needed", actions)
     successor = release.applier(workloads(cluster, namespace)[0].tree) if to else ""
     draft.give_back([HandOver(ref, successor) for ref in to.objects] if to else [])
     return draft.move
@@ -213,7 +211,7 @@ def back(
 
 def _hide_release(draft: Draft, metallb: MetalLB, *, note_if_absent: bool) -> None:
     """Add the step that hides MetalLB's release from Helm. `note_if_absent` adds a note if its records are missing."""
-    hiding = draft.release("helm", "vipring")
+    hiding = draft.set_release_owner("helm", "vipring")
     if note_if_absent and metallb.release and not hiding:
         draft.move.notes.append(
             f"Helm's records are not in {metallb.namespace}: `helm uninstall` would still delete your configuration"

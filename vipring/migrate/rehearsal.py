@@ -20,7 +20,7 @@ async def of_migration(client: ApiClient, namespace: str, cluster: Store, move: 
     A check that RBAC forbids is skipped with a note.
     """
     before = len(move.refusals)
-    limits = await _limits(client, namespace, move, "your kubeconfig may not list them")
+    limits = await _read_limits(client, namespace, move, "your kubeconfig may not list them")
     admission.check_resources(move, cluster | limits, of_chart=False)
     # Skip the dry runs if the limits have already caused a refusal, because they would only repeat it.
     for rollout in move.creating if len(move.refusals) == before else ():
@@ -39,7 +39,9 @@ async def of_chart(
     """
     before = len(move.refusals)
     if looked_up is None:
-        limits = await _limits(client, namespace, move, "set hook.readLimits=true if the namespace has any")
+        limits = await _read_limits(
+            client, namespace, move, "set hook.readLimits=true if the namespace has any"
+        )
     else:
         limits = stored(looked_up)
     admission.check_resources(move, cluster | limits, of_chart=True)
@@ -55,7 +57,8 @@ def _name_the_flag(move: Move, earlier_refusals: int, how: str) -> None:
         move.notes.append(f"if an exemption or a webhook admits the Pods anyway, {how}")
 
 
-async def _limits(client: ApiClient, namespace: str, move: Move, hint: str) -> Store:
+async def _read_limits(client: ApiClient, namespace: str, move: Move, hint: str) -> Store:
+    """List the LimitRanges and ResourceQuotas. If that is forbidden, add a note with `hint` to `move`."""
     found: Store = {}
     for ref in (Ref(kind, namespace) for kind in admission.KINDS):
         trees = await if_allowed(listed(client, ref, Tree))

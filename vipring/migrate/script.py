@@ -76,8 +76,8 @@ class Script:
     timeout_s: int = 300
     context: str | None = None
 
-    def command(self, action: Action) -> str:
-        """Return the shell command that performs `action`.
+    def add_command(self, action: Action) -> str:
+        """Return the shell command that performs `action`, and add any file that it reads to `files`.
 
         Only the check of a speaker's metrics has a timeout, and no command checks ring membership.
         """
@@ -99,13 +99,13 @@ class Script:
             case End(pods):
                 return self._pods("delete", pods)
             case Ready():
-                return self._ready(action)
+                return self._add_ready_check(action)
             case Established():
                 return self._established(action)
             case _:
                 raise MigrateError(f"kubectl has no command for {action}")
 
-    def _ready(self, wanted: Ready) -> str:
+    def _add_ready_check(self, wanted: Ready) -> str:
         pods = wanted.pods
         node = wanted.pods.node
         condition = 'jsonpath={.items[*].status.conditions[?(@.type=="Ready")].status}'

@@ -297,7 +297,8 @@ class Cluster:
 
         async def attempt() -> str:
             nonlocal baseline, replan_at
-            if pending := await self._ready(wanted):
+            pending = await self._check_ready(wanted)
+            if pending:
                 return pending
             pods = await self._trees(move.speakers)
             replaced = set(map(node_of, await self._trees(Pods(self._namespace, wanted.pods.labels))))
@@ -312,7 +313,8 @@ class Cluster:
                 return ""
             if unmet[0].kind == SESSION and wanted.port:
                 other = Ready(replace(wanted.pods, node=unmet[0].node), port=wanted.port)
-                if pending := await self._ready(other):
+                pending = await self._check_ready(other)
+                if pending:
                     return pending
             return baseline.explained(unmet[0]) + f" ({len(unmet) - 1} more are missing)" * (len(unmet) > 1)
 
@@ -458,7 +460,7 @@ class Cluster:
                         partial(self._act, Delete(Ref("Pod", pods.namespace, pod.metadata.name)))
                     )
             case Ready():
-                return await self._ready(action)
+                return await self._check_ready(action)
             case Established():
                 return await self._established(action)
         return ""
@@ -492,7 +494,7 @@ class Cluster:
         else:
             await self._client.create(ref.collection.path, put.tree, msgspec.Raw, **params)
 
-    async def _ready(self, wanted: Ready) -> str:
+    async def _check_ready(self, wanted: Ready) -> str:
         pods = await self._pods(wanted.pods, RunningPod)
         if not pods:
             return f"there is no new Pod: see `kubectl get events -n {self._namespace}`"

@@ -250,13 +250,13 @@ def converted(old: Workload, shipped: Workload, image: str | None, notes: list[s
             messages.append(f"its Pods keep their label {key}, so `vipring members` and `explain` need --url")
     meta["labels"][REVISION] = revision
 
-    flags = _flags(old, shipped, messages)
+    flags = _convert_flags(old, shipped, messages)
     new.container["args"] = [old.part, *(f"--{k}" if v is None else f"--{k}={v}" for k, v in flags.items())]
-    _container(new, shipped, messages)
-    _pod(new, shipped, messages)
-    _environment(new, shipped)
-    _ports(new, shipped)
-    _https(old, new, messages)
+    _convert_container(new, shipped, messages)
+    _convert_pod(new, shipped, messages)
+    _convert_environment(new, shipped)
+    _convert_ports(new, shipped)
+    _keep_https_port(old, new, messages)
     if old.part == "controller":
         spec = new.tree["spec"]
         wanted = shipped.tree["spec"]
@@ -272,7 +272,7 @@ def converted(old: Workload, shipped: Workload, image: str | None, notes: list[s
     return new
 
 
-def _flags(old: Workload, shipped: Workload, messages: list[str]) -> dict[str, str | None]:
+def _convert_flags(old: Workload, shipped: Workload, messages: list[str]) -> dict[str, str | None]:
     parser = speaker_parser() if old.part == "speaker" else controller_parser()
     flags = shipped.flags
     for name, value in old.flags.items():
@@ -302,22 +302,22 @@ def _flags(old: Workload, shipped: Workload, messages: list[str]) -> dict[str, s
     return flags
 
 
-def _container(new: Workload, shipped: Workload, messages: list[str]) -> None:
+def _convert_container(new: Workload, shipped: Workload, messages: list[str]) -> None:
     container = new.container
     container.pop("command", None)
     for key in ("image", "startupProbe", "livenessProbe", "readinessProbe"):
         container[key] = shipped.container[key]
     if new.part == "speaker":
         profile = shipped.container["securityContext"].pop("seccompProfile")
-        _relay_capability(new, shipped, messages)
+        _grant_relay_capability(new, shipped, messages)
         if not at(new.pod, "securityContext", "seccompProfile"):
             container["securityContext"].setdefault("seccompProfile", profile)
     else:
         container.setdefault("securityContext", shipped.container["securityContext"])
-    _resources(new, shipped.container["resources"], messages)
+    _adjust_resources(new, shipped.container["resources"], messages)
 
 
-def _resources(new: Workload, shipped: Tree, messages: list[str]) -> None:
+def _adjust_resources(new: Workload, shipped: Tree, messages: list[str]) -> None:
     """Adjust the container's CPU and memory settings for vipring, and describe each change in `messages`.
 
     Kubernetes defaults a missing request to the limit. So when a limit is raised or removed, a missing request is set
@@ -348,7 +348,7 @@ def _resources(new: Workload, shipped: Tree, messages: list[str]) -> None:
         resources["requests"] = requests
 
 
-def _relay_capability(new: Workload, shipped: Workload, messages: list[str]) -> None:
+def _grant_relay_capability(new: Workload, shipped: Workload, messages: list[str]) -> None:
     """Grant the speaker NET_ADMIN, which it needs to relay connections to other nodes, unless relaying is off."""
     default = shipped.container["securityContext"]
     default["capabilities"]["add"].remove("NET_ADMIN")
@@ -363,7 +363,7 @@ def _relay_capability(new: Workload, shipped: Workload, messages: list[str]) -> 
         )
 
 
-def _pod(new: Workload, shipped: Workload, messages: list[str]) -> None:
+def _convert_pod(new: Workload, shipped: Workload, messages: list[str]) -> None:
     pod = new.pod
     if "frr" in _by_name(pod, "containers"):
         pod.pop("shareProcessNamespace", None)
@@ -385,7 +385,7 @@ def _pod(new: Workload, shipped: Workload, messages: list[str]) -> None:
             pod.setdefault(key, shipped.pod[key])
 
 
-def _environment(new: Workload, shipped: Workload) -> None:
+def _convert_environment(new: Workload, shipped: Workload) -> None:
     """Convert the container's environment variables for vipring, and mount the memberlist Secret if needed."""
     _drop(new.container, "env", _VARIABLES)
     env = new.env
@@ -409,7 +409,7 @@ def _environment(new: Workload, shipped: Workload) -> None:
     new.container["env"] = list(env.values())
 
 
-def _ports(new: Workload, shipped: Workload) -> None:
+def _convert_ports(new: Workload, shipped: Workload) -> None:
     http = new.setting("port")
     ring = new.setting("ml-bindport", "METALLB_ML_BIND_PORT")
     new.container["ports"] = []
@@ -425,7 +425,7 @@ def _ports(new: Workload, shipped: Workload) -> None:
         annotations.pop("prometheus.io/scheme", None)
 
 
-def _https(old: Workload, new: Workload, messages: list[str]) -> None:
+def _keep_https_port(old: Workload, new: Workload, messages: list[str]) -> None:
     """Keep the HTTPS metrics port and its name, so that Prometheus monitors keep their targets."""
     port = 0 if old.setting("port") == METRICS_OFF and not old.ours else old.secure_port
     if port == new.port:

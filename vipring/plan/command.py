@@ -33,7 +33,7 @@ from vipring.plan.configmap import CONFIG_NAME, NAMESPACE, chosen_config
 from vipring.plan.convert import converted
 from vipring.plan.installation import installed
 from vipring.plan.objectfiles import load, text_of
-from vipring.plan.overlay import overlaid
+from vipring.plan.overlay import plan_overlay
 from vipring.plan.planner import plan as work_out
 from vipring.plan.unannounced import Observed, observed
 from vipring.terminal import Context, Json, Kubeconfig, console, examples, fail, print_json, tell
@@ -211,7 +211,11 @@ def plan(
         if unchanged:
             found = about_configuration(snapshot())
             planned = partial(planned, lossy=snapshot().lossy_nodes())
-    result = overlaid(objects, load([*documents, *changes]), planned) if changes else planned(objects)
+    if changes:
+        changed = load([*documents, *changes])
+        result = plan_overlay(objects, changed, planned)
+    else:
+        result = planned(objects)
     # If there are other errors, downgrade unannounced addresses to warnings: those errors are often the cause.
     (result.remarks if result.errors else result.errors).extend(result.unannounced or ())
     if where:

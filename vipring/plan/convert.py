@@ -26,9 +26,9 @@ def converted(config: Config, namespace: str) -> tuple[list[Tree], list[str]]:
     """
     writer = _Writer(config, namespace)
     for peer in dict.fromkeys(config.peers):
-        writer.peer(peer)
+        writer.add_peer(peer)
     for pool in config.pools:
-        writer.pool(pool)
+        writer.add_pool(pool)
     if config.communities:
         aliases = (
             specs.Alias(str(name), community_text(value))
@@ -84,7 +84,7 @@ class _Writer:
         }
         return name
 
-    def peer(self, peer: Peer) -> None:
+    def add_peer(self, peer: Peer) -> None:
         profile_name = ""
         if peer.bfd is not None:
             profile_name = self._add_profile(peer.bfd)
@@ -125,7 +125,7 @@ class _Writer:
             self._profiles[profile] = self.add(kinds.BFD_PROFILE, spec)
         return self._profiles[profile]
 
-    def pool(self, pool: Pool) -> None:
+    def add_pool(self, pool: Pool) -> None:
         name = _name(pool.name)
         if not name or name in self.made[kinds.POOL]:
             raise ConfigError(

@@ -220,7 +220,8 @@ def _trees(text: str) -> Iterator[tuple[object, _Twice | None]]:
     loader = _Loader(text)
     while loader.check_data():
         tree = loader.get_data()
-        yield tree, loader.take_duplicate()
+        duplicate = loader.take_duplicate()
+        yield tree, duplicate
 
 
 _JSON: Final = json.JSONDecoder()

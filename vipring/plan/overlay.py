@@ -28,10 +28,10 @@ _SETTINGS: Final = {
 """Display names for the fields of `Peer` whose identifiers would read badly in a message."""
 
 
-def overlaid(present: Objects, changed: Objects, plan: Callable[[Objects], PlanResult]) -> PlanResult:
+def plan_overlay(present: Objects, changed: Objects, plan: Callable[[Objects], PlanResult]) -> PlanResult:
     """Return the plan for `changed`, with its differences from the plan for `present` in `changes`.
 
-    Services start with the addresses that the plan for `present` assigns them.
+    Services start with the addresses that the plan for `present` assigns them, which are written into `changed`.
     """
     before = plan(present)
     for key, allocation in before.allocations.items():

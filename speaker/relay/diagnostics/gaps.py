@@ -34,7 +34,7 @@ class Gaps:
         """Yield why the relay cannot protect a layer 2 address, for each interface on which clients are expected.
 
         Clients are expected on the announcing `interfaces` whose subnet contains the address, or else on all of them.
-        `successor` is the node that would own the address next.
+        `successor` is the node that would own the address next. Results are cached by interface and successor.
         """
         grouped = self._core.interfaces(address) if address.version in self._versions else None
         if grouped is None:

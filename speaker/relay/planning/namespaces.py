@@ -136,7 +136,7 @@ class Namespaces:
 
     @property
     def host_bits(self) -> int:
-        """A Bloom filter of all nodes that have endpoints.
+        """A Bloom filter of all nodes that have endpoints, cached.
 
         It changes whenever the result of `hosts_among` may change.
         """

@@ -52,7 +52,8 @@ class Origins:
         self._numbers = node_numbers([self._node, *nodes])
         changed = {node for node, _ in before.items() ^ self._numbers.items()}
         own = [OwnNumber(self._numbers[self._node])] if self._node in changed else []
-        return [*own, *self._write(changed)]
+        origins = self._write(changed)
+        return [*own, *origins]
 
     def number_of(self, node: str) -> int:
         """Return the number that identifies a node in relayed packets, even if its Node was deleted."""

@@ -239,7 +239,7 @@ class Planner:
 
     def see(self, member: MemberView) -> None:
         """Update the nodes that may get spread connections, after a ring member has changed."""
-        changed = self._targets.see(member)
+        changed = self._targets.record_member(member)
         if changed:
             self.read_nodes()
 
@@ -329,7 +329,8 @@ class Planner:
         work += self.namespaces.step(WORK_PER_SLICE - work, self._commands, self._now)
         urgent = self.committed and work > 0 and not self._to_regroup
         while self._to_read and work < WORK_PER_SLICE and not urgent:
-            work += self._read(self._to_read.popitem()[0])
+            address, _ = self._to_read.popitem()
+            work += self._replan(address)
         # Delay the first Commit of the rules if the addresses just read need networks or nodes that are not probed yet.
         may_commit &= self.committed or (paths == self.networks.paths and not self.dependencies.added)
         if self.committed:
@@ -340,7 +341,8 @@ class Planner:
             self._spreading.step(WORK_PER_SLICE)
             self._start_slices += 1
             urgent = self._start_slices >= START_SLICES
-        self._commands += [*self._spreading.take_commands(), *self.client_lists.take_size()]
+        self._commands += self._spreading.take_commands()
+        self._commands += self.client_lists.take_size()
         # Sort by type, because only consecutive commands of one type share a message to the relay process. Entries of
         # different types do not depend on each other.
         commands = sorted(self._commands, key=_TYPE_NAME)
@@ -448,7 +450,7 @@ class Planner:
             self._settle_links()
         return links
 
-    def _read(self, address: Address) -> int:
+    def _replan(self, address: Address) -> int:
         """Replan one address from its current Services and owner. Return the estimated CPU cost in microseconds."""
         rule = self._view.group_rule(address)
         if any(address == segment.address.ip for segment in self.networks.segments):
@@ -467,7 +469,8 @@ class Planner:
         self._spread(address, links if all_parts else [], spread)
         hops = {hop.link: hop for hop in planned.hops}
         for link in hops.keys() - links:
-            self._write(planned, hops.pop(link), None, large=False)
+            removed = hops.pop(link)
+            self._write(planned, removed, None, large=False)
         if rule is None:
             self._commands.append(ServiceAddress(planned.packed, present=False))
             del self._planned[address]
@@ -548,7 +551,7 @@ class Planner:
             )
 
     def _spread(self, address: Address, links: list[Link], spread: Spread | None) -> None:
-        other_ports, changes = self._spread_ports.read(address, spread)
+        other_ports, changes = self._spread_ports.set_address(address, spread)
         self._commands += changes
         first = not self._spreading
         self._spreading.set_address(address, links, spread, other_ports)
@@ -561,17 +564,20 @@ class Planner:
         if self._unproven and planned.rule is not None:
             awaited |= planned.rule.candidates_among(self._unproven)
         for hop in planned.hops:
-            # Skip a link that no longer exists. `_read` removes its entries when it replans the address.
+            # Skip a link that no longer exists. `_replan` removes its entries when it replans the address.
             if (members := self._links.get(hop.link)) is None:
                 continue
             shortlist = hop.shortlist
             nodes = members.nodes
             released = bool(hop.before_loss) and not awaited and not self._has_vacancy(planned, hop)
+            removed = False
             if released:
                 hop.before_loss = ()
+            elif not spread:
+                removed = shortlist.try_removal(nodes, self._uncounted)
             if spread:
                 awaited |= _among(members.silent, shortlist.leaving(nodes))
-            elif not released and shortlist.try_removal(nodes, self._uncounted):
+            elif removed:
                 if hop.successor is None or members.addresses[hop.successor] == hop.via:
                     continue
             elif members.silent:

@@ -21,7 +21,7 @@ class SpreadPorts:
         self._view = view
         self._written: dict[Address, set[ServicePort | PortsListed]] = {}
 
-    def read(
+    def set_address(
         self, address: Address, spread: Spread | None
     ) -> tuple[frozenset[OtherPort], list[ServicePort | PortsListed]]:
         """Update an address's port entries.

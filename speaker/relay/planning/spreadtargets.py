@@ -21,7 +21,7 @@ class SpreadTargets:
         self._view = view
         self._ineligible: set[str] = set()
 
-    def see(self, member: MemberView) -> bool:
+    def record_member(self, member: MemberView) -> bool:
         """Record whether a ring member may own addresses. Returns whether `nodes()` may have changed."""
         if not member.state.present or (seen(member) is None) == (member.name in self._ineligible):
             return False

@@ -288,8 +288,10 @@ class NodeProbes:
             self._next_burst = now + BURST_GAP_S
         probed = []
         for target in due[:BURST]:
-            if self.table.selection.partial and self._stop_if_unneeded(target.place.node, now):
-                continue
+            if self.table.selection.partial:
+                stopped = self._stop_if_unneeded(target.place.node, now)
+                if stopped:
+                    continue
             if target.echo_pending and now - target.due > LATE_S and not target.excused:
                 target.excused = True
                 target.due = now + RETRY_S
@@ -340,7 +342,7 @@ class NodeProbes:
     def unpinged(self) -> Mapping[str, bytes]:
         """Return the nodes that missed their latest ping on every address, each with one of its packed addresses.
 
-        The same object is returned until the result may have changed.
+        The result is cached: the same object is returned until it may have changed.
         """
         if self._unpinged is None:
             self._unpinged = {
@@ -398,7 +400,7 @@ class NodeProbes:
             self._pinged_all = -math.inf
             self.ping_all(now)
         self._recount = False
-        for target in self.records.count_majority(now):
+        for target in self.records.update_majority(now):
             target.due = min(target.due, now + RETRY_S)
 
     def _verify(self, target: Target, now: float) -> None:
@@ -536,6 +538,7 @@ class NodeProbes:
         return (math.floor(round(after / gap_s, 6)) + rounds) * gap_s
 
     def _next_host_round(self, after: float) -> float:
+        """When to probe the hosts without a speaker next. The number of their addresses is cached."""
         if self._host_addresses is None:
             hosts = filter(self.members.without_speaker, self._hosts)
             self._host_addresses = sum(len(self.table.by_node.get(name, ())) for name in hosts)

@@ -184,7 +184,7 @@ class NodeRecords:
         self._period_s = grace_s - DETECTION_S
         self._records: dict[str, NodeRecord] = {}
         self.majority = True
-        """Whether this node reached a majority of nodes at the last call of `count_majority`."""
+        """Whether this node reached a majority of nodes at the last call of `update_majority`."""
         self._minority_at = -math.inf
         self._majority_at = -math.inf
         self._clients_since = math.inf
@@ -291,7 +291,7 @@ class NodeRecords:
         """
         self._results = None
 
-    def count_majority(self, now: float) -> Sequence[Target]:
+    def update_majority(self, now: float) -> Sequence[Target]:
         """Re-evaluate whether this node reaches a majority. Returns the addresses whose grace period starts again.
 
         When this node's own network returns, the others answer one by one. So each silent one gets a new grace period.
@@ -341,7 +341,7 @@ class NodeRecords:
         return self._voters.have_majority(since)
 
     def results(self) -> ProbeResults:
-        """Return what the records say about all nodes. The same object is returned while nothing has changed."""
+        """Return what the records say about all nodes. The same cached object is returned while nothing has changed."""
         if self._results is None:
             silent = self._nodes_in(_UNREACHABLE)
             returning = self._nodes_in(_BOOTING)

@@ -217,7 +217,7 @@ class PodProbes:
         return outputs
 
     def results(self) -> ResultsByNamespace:
-        """Return the probe results by namespace. The same object is returned until they may have changed."""
+        """Return the probe results by namespace. The same cached object is returned until they may have changed."""
         nodes = self._records.results()
         if self._results is None or self._results[0] is not nodes:
             found: dict[str, list[_NamespaceProbe]] = {}

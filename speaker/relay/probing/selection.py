@@ -129,7 +129,7 @@ class Selection:
     def voters(self, count: int) -> Sequence[str]:
         """Return a sample of up to `count` other speakers' nodes, to ping for the check that a majority is reachable.
 
-        A larger sample contains every smaller one.
+        A larger sample contains every smaller one. The result is cached.
         """
         if count not in self._voters:
             self._voters[count] = self._nearest(count)
@@ -141,7 +141,10 @@ class Selection:
         self._sample = None
 
     def sample(self) -> frozenset[str]:
-        """Return the nodes that are probed to check that a majority is reachable, and that large segments can relay."""
+        """Return the nodes that are probed to check that a majority is reachable, and that large segments can relay.
+
+        The result is cached.
+        """
         if self._sample is None:
             narrow = self.samples_majority and not self._wide
             on_links = (self._nearest(LINK_SAMPLE, link) for link in self._large_links)

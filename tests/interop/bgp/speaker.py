@@ -177,7 +177,7 @@ class Program:
             for call in calls:
                 call()
             while self.decider.pending:
-                self.bgp.decided(self.decider.take(time.monotonic()))
+                self.bgp.apply_decisions(self.decider.take(time.monotonic()))
             self.bgp.tick(time.monotonic())
             peers = {peer.peer: msgspec.to_builtins(peer) for peer in self.bgp.peers("{:g}".format)}
             if peers != self.last:

@@ -303,7 +303,7 @@ class Node:
                     self.knew.setdefault(change.ip, self.now)
             if unused := [ip for ip in decisions.touched if not self.decider.is_elected(ip)]:
                 self.responder.forget_history(unused)
-            self.claims.decided(decisions, self.decider.table, self.decider.owner)
+            self.claims.apply_decisions(decisions, self.decider.table, self.decider.owner)
         self._look()
 
     def asks(self, lan: int, said: Said) -> None:

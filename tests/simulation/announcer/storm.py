@@ -59,7 +59,7 @@ class Speaker(Node):
             self.journal.tick(self.now)
 
     def doubt(self, name, heard_at):
-        self.journal.heard(name, heard_at)
+        self.journal.record_heard(name, heard_at)
         self.command(Ask(self.responder.epoch, self.now, name_hash(name), address_of(name).packed))
 
     def sees(self, seen):
@@ -68,19 +68,19 @@ class Speaker(Node):
             return
         event = "memberUpdated" if before is not None and before.state.present else "memberJoined"
         event = event if seen.state.present else f"member{seen.state.name.title()}"
-        self.journal.member(seen.name, event, "", self.now)
-        self.journal.eligibility(seen.name, self.now, full=lost_by(seen) == frozenset())
+        self.journal.record_member(seen.name, event, "", self.now)
+        self.journal.record_eligibility(seen.name, self.now, full=lost_by(seen) == frozenset())
         self.cause = event
         super().sees(seen)
 
     def join(self):
-        self.journal.joined(self.now)
+        self.journal.record_join(self.now)
         self._advertise_meta()
         super().join()
 
     def _advertise_meta(self):
         self.cause = "joined"
-        self.journal.eligibility(self.name, self.now, full=self.serves_all)
+        self.journal.record_eligibility(self.name, self.now, full=self.serves_all)
         super()._advertise_meta()
 
     def decide(self):
@@ -88,16 +88,16 @@ class Speaker(Node):
             self.decider.set_members(self.roster, self.cause)
             while self.decider.pending:
                 decisions = self.decider.take(self.now)
-                self.journal.decided(decisions, self.now)
-                self.claims.decided(decisions, self.decider.table, self.decider.owner)
+                self.journal.apply_decisions(decisions, self.now)
+                self.claims.apply_decisions(decisions, self.decider.table, self.decider.owner)
             self._look()
 
     def _hear(self, event):
-        if self.journal is not None and (write := self.journaling.translate(event, self.now)) is not None:
+        if self.journal is not None and (write := self.journaling.handle_event(event, self.now)) is not None:
             write(self.journal)
         super()._hear(event)
         if isinstance(event, Announced):
-            self.journal.announced(event.address, event.at)
+            self.journal.record_announcement(event.address, event.at)
 
     def asks(self, lan, said):
         super().asks(lan, said)
@@ -187,7 +187,7 @@ class Storm(Trial):
         if node.life is not life or known is None or not known.state.present:
             return
         if self._reaches(node, other):
-            node.think(partial(node.journal.recovered, other.name))
+            node.think(partial(node.journal.record_recovery, other.name))
         else:
             node.think(partial(node.doubt, other.name, heard_at))
             self.segment.at(2 * HEARTBEAT_S, partial(self._doubt, node, other, life, heard_at))

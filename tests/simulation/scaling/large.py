@@ -201,7 +201,7 @@ def _stubs(ring, probes, own):
     writer = SimpleNamespace(run=lambda *_: anyio.sleep_forever(), event=lambda *_: True)
     return {
         "speaker.main.Speaker._client": lambda _: nullcontext(SimpleNamespace(namespace="x")),
-        "speaker.main.KubernetesWatches.watches": lambda *_: [],
+        "speaker.main.KubernetesWatches.create_watches": lambda *_: [],
         "speaker.main.EventRecorder": lambda *_, **__: writer,
         "speaker.main.StatusWriter": lambda *_, **__: writer,
         "speaker.main.EchoSocket": None,

@@ -153,7 +153,7 @@ def play(size, steps, configured=CONFIG):
                 with counted_lines({name for name in EXEMPT if step in EXEMPT[name]}) as work[step]:
                     act(cluster)
                     await anyio.sleep(seconds)
-                    await cluster.speaker.members.body({})
+                    await cluster.speaker.members.serve({})
                 owners[step] = cluster.speaker.state.decider.owner(MOVING)
 
     with capture_logs():

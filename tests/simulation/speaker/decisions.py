@@ -147,7 +147,7 @@ class Speaker:
     def end_handovers(self):
         self.bgp.tick(math.inf)
         for address in set(self.layer2.addresses()) - self.table:
-            self.layer2.silenced(address)
+            self.layer2.remove_address(address)
 
     # Results
 
@@ -176,7 +176,7 @@ class Speaker:
         method(self.decider, *arguments)
 
     def _perform(self, decisions):
-        self.bgp.decided(decisions)
+        self.bgp.apply_decisions(decisions)
         self._respond(decisions.by("layer2"))
         routed = (
             filter(self.decider.goes_everywhere, self.decider.in_use()) if decisions.peers_changed else ()
@@ -190,15 +190,15 @@ class Speaker:
             }
 
     def _respond(self, decisions):
-        self.layer2.decided(decisions)
+        self.layer2.apply_decisions(decisions)
         if decisions.table is not None:
             self.table = decisions.table
         on_wire = set(self.layer2.addresses())
         for address in on_wire - self.table:
             if self.decider.owner(address) is None:
-                self.layer2.silenced(address)
+                self.layer2.remove_address(address)
         for address in self.table - on_wire:
-            self.layer2.reported(address, "eth0")
+            self.layer2.add_interface(address, "eth0")
 
 
 class Draw:

@@ -73,7 +73,7 @@ class Told:
 class Quiet(Announcer):
     """The core alone."""
 
-    def decided(self, decisions):
+    def apply_decisions(self, decisions):
         return ()
 
     def tick(self, now):
@@ -101,11 +101,11 @@ class Bell(Quiet, Advertiser):
         self.announced = Announcements(lambda _: False)
         self.rung = set()
 
-    def decided(self, decisions):
+    def apply_decisions(self, decisions):
         decisions = decisions.by(self.protocol)
         if decisions.table is not None:
             self.rung = set(decisions.table)
-        return self.announced.decided(decisions)
+        return self.announced.apply_decisions(decisions)
 
     def status(self, address, wall):
         return WireStatus(address in self.rung, ("bell",))

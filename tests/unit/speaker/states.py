@@ -45,7 +45,7 @@ def state() -> SpeakerState:
     decider.set_node(node("n2"))
     elect(decider)
     announcer = Layer2("n1", cast("Responder", Told()), decider, LOOP)
-    announcer.decided(decider.take(1.0))
+    announcer.apply_decisions(decider.take(1.0))
     return SpeakerState(
         node="n1",
         version="0.1.0",

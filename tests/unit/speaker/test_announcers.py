@@ -35,7 +35,7 @@ class Observer(Quiet, Listener, ReadinessCheck):
         self.addresses = set()
         self.members = set()
 
-    def decided(self, decisions):
+    def apply_decisions(self, decisions):
         self.addresses.update(decisions.touched)
         return ()
 

@@ -155,14 +155,14 @@ def test_the_server_is_the_nodes_own_endpoint_on_the_port_that_is_no_further_one
 
 def test_the_journal_names_the_api_server_for_this_address_only():
     causes = Causes()
-    causes.api_yield("n1", [ip_network(ADDRESS)])
+    causes.record_api_yield("n1", [ip_network(ADDRESS)])
 
     def cause(address, previous, owner):
         change = OwnerChange(
             address, (SERVICE,), owner=owner, previous=previous, reason="memberUpdated", owned_before=True
         )
-        return causes.attribute(change, lambda node: node == "n1")
+        return causes.record_change(change, lambda node: node == "n1")
 
     assert (cause(ADDRESS, "n1", "n2"), cause(OTHER, "n1", "n2")) == ("apiServerNotReady", "maintenance")
-    causes.api_yield("n1", [])
+    causes.record_api_yield("n1", [])
     assert cause(ADDRESS, "n2", "n1") == "apiServerReady"

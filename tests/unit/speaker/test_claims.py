@@ -52,7 +52,7 @@ def owner_is(
     change = OwnerChange(VIP, ("default/web",), owner, previous, "memberDead", before)
     table = frozenset[Address]({VIP} if owner == "n1" else ())
     moved = table if "n1" in (owner, previous) else None
-    claims.decided(Decisions((change,), moved, (), {}), table, lambda _: owner)
+    claims.apply_decisions(Decisions((change,), moved, (), {}), table, lambda _: owner)
 
 
 def test_an_address_that_somebody_owned_is_taken_whatever_answers_unsigned() -> None:
@@ -70,10 +70,10 @@ def test_an_address_that_somebody_owned_is_taken_whatever_answers_unsigned() -> 
 
 def test_beside_a_plain_member_an_address_is_taken_whatever_answers_unsigned() -> None:
     claims, told = made(PLAIN)
-    claims.decided(offered([VIP]), [VIP], lambda _: "n1")
+    claims.apply_decisions(offered([VIP]), [VIP], lambda _: "n1")
     assert told.take() == [("own", {VIP}, True)]
     claims.member_changed(replace(PLAIN, state=MemberState.DEAD))
-    claims.decided(offered([VIP, VIP + 1]), [VIP, VIP + 1], lambda _: "n1")
+    claims.apply_decisions(offered([VIP, VIP + 1]), [VIP, VIP + 1], lambda _: "n1")
     assert told.take() == [("own", {VIP + 1}, False)]
 
 
@@ -364,14 +364,14 @@ def test_addresses_are_wanted_by_turn_and_another_turn_is_told_by_itself() -> No
         told.turns.clear()
         return [(turn, *call) for call, turn in pairs]
 
-    claims.decided(offered(vips, *turns), vips, lambda _: "n1")
+    claims.apply_decisions(offered(vips, *turns), vips, lambda _: "n1")
     assert taken() == [
         (-3, "own", {vips[2]}, False),
         (9, "own", {vips[1], vips[3]}, False),
         (LAST_TURN, "own", {vips[0]}, False),
     ]
     claims.record_claim(ClaimChanged(vips[0], State.ANNOUNCING, Reason.SILENCE, b""), 5.0)
-    claims.decided(offered((), (vips[0], 9), (vips[1], 9), moved=False), vips, lambda _: "n1")
+    claims.apply_decisions(offered((), (vips[0], 9), (vips[1], 9), moved=False), vips, lambda _: "n1")
     assert taken() == [(9, "own", {vips[0]}, True)]
     claims.own_again()
     assert taken() == [
@@ -380,16 +380,16 @@ def test_addresses_are_wanted_by_turn_and_another_turn_is_told_by_itself() -> No
         (9, "own", {vips[1], vips[3]}, False),
     ]
     more = [*vips, VIP + 4]
-    claims.decided(offered(more, (VIP + 4, LAST_TURN), (vips[3], -9)), more, lambda _: "n1")
+    claims.apply_decisions(offered(more, (VIP + 4, LAST_TURN), (vips[3], -9)), more, lambda _: "n1")
     assert taken() == [(-9, "own", {vips[3]}, False), (LAST_TURN, "own", {VIP + 4}, False)]
 
 
 def test_an_address_that_is_being_handed_over_is_not_wanted_again_for_another_turn() -> None:
     claims, told = made()
-    claims.decided(offered([VIP], (VIP, 9)), [VIP], lambda _: "n1")
-    claims.decided(offered([]), [], lambda _: "n2")
+    claims.apply_decisions(offered([VIP], (VIP, 9)), [VIP], lambda _: "n1")
+    claims.apply_decisions(offered([]), [], lambda _: "n2")
     told.take()
-    claims.decided(offered([], (VIP, 1), moved=False), [], lambda _: "n2")
+    claims.apply_decisions(offered([], (VIP, 1), moved=False), [], lambda _: "n2")
     assert told.take() == []
 
 

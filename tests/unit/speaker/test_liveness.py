@@ -42,12 +42,12 @@ def test_a_reporter_reads_it_and_waits_longer_than_the_speaker():
 )
 async def test_it_says_whether_the_speaker_resets_connections(asked, relay, resets):
     speaker = Speaker(SpeakerOptions(node_name="n1", reset_connections=asked, relay=relay), Process())
-    assert msgspec.json.decode(await speaker.members.body({}), type=MemberList).resets == resets
+    assert msgspec.json.decode(await speaker.members.serve({}), type=MemberList).resets == resets
 
 
 async def test_it_names_the_grace_period():
     speaker = Speaker(SpeakerOptions(node_name="n1", connection_grace_s=12), Process())
-    assert msgspec.json.decode(await speaker.members.body({}), type=MemberList).grace_s == 12
+    assert msgspec.json.decode(await speaker.members.serve({}), type=MemberList).grace_s == 12
 
 
 def test_a_death_outlasts_the_table_of_the_ring_until_the_member_returns():
@@ -95,7 +95,7 @@ async def test_a_request_waits_for_a_death_and_then_for_the_gateway():
     async def follow():
         while True:
             params = {"after": answers[-1].revision} if answers else {}
-            answers.append(msgspec.json.decode(await page.body(params), type=MemberList))
+            answers.append(msgspec.json.decode(await page.serve(params), type=MemberList))
 
     async def seen():
         await run_ready_tasks()
@@ -126,10 +126,10 @@ async def test_all_requests_share_one_document_for_each_change(monkeypatch):
 
     monkeypatch.setattr(Liveness, "document", count_and_read)
     page = MembersPage(Liveness("n1", "b"), members, lambda _: None)
-    first = msgspec.json.decode(await page.body({}), type=MemberList)
+    first = msgspec.json.decode(await page.serve({}), type=MemberList)
 
     async def wait():
-        answers.add(msgspec.json.decode(await page.body({"after": first.revision}), type=MemberList).dead)
+        answers.add(msgspec.json.decode(await page.serve({"after": first.revision}), type=MemberList).dead)
 
     async with anyio.create_task_group() as tasks:
         for _ in range(10):
@@ -139,5 +139,5 @@ async def test_all_requests_share_one_document_for_each_change(monkeypatch):
         page.heard(MemberDead(DEAD, "n1"))
     assert (answers, len(read)) == ({frozenset({"n2"})}, 2)
     clock.monotonic = lambda: PROBE_GAP_S
-    await page.body({})
+    await page.serve({})
     assert len(read) == 3

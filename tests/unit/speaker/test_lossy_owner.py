@@ -209,4 +209,4 @@ def test_the_journal_names_the_loss_and_no_failed_link():
             reason="memberUpdated",
             owned_before=True,
         )
-        assert causes.attribute(change, lambda _: False) == cause
+        assert causes.record_change(change, lambda _: False) == cause

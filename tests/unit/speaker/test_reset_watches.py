@@ -48,7 +48,7 @@ async def test_only_the_watch_of_the_marks_leaves_a_dead_api_server_at_once():
         ApiClient(Access(server=server.url)) as client,
         anyio.create_task_group() as tasks,
     ):
-        for watch in feed._reset_watches(client):
+        for watch in feed._create_reset_watches(client):
             tasks.start_soon(watch)
         await until(lambda: len(watched) == 2)
         resetter.api_server_dead()

@@ -10,7 +10,7 @@ class Taker(Quiet):
     def __init__(self):
         self.batches = []
 
-    def decided(self, decisions):
+    def apply_decisions(self, decisions):
         self.batches.append(decisions)
         return [decisions]
 
@@ -33,13 +33,13 @@ def test_held_batches_arrive_in_order_when_the_rules_are_ready_or_the_wait_is_ov
     announcers = (wire, rules)
     gate = StartGate(rules)
     for batch in (1, 2):
-        gate.decided(announcers, batch)
+        gate.apply_decisions(announcers, batch)
         assert gate.try_open(announcers, 10 + batch * MAX_WAIT_S / 2) == []
     rules.prepared = prepared
-    gate.decided(announcers, 3)
+    gate.apply_decisions(announcers, 3)
     assert (wire.batches, rules.batches, gate.holds_back) == ([], [1, 2, 3], True)
     assert gate.try_open(announcers, 10 + MAX_WAIT_S * (1 if prepared else 1.5)) == [1, 2, 3]
-    gate.decided(announcers, 4)
+    gate.apply_decisions(announcers, 4)
     assert wire.batches == rules.batches == [1, 2, 3, 4]
     assert not gate.holds_back
 
@@ -50,7 +50,7 @@ def test_the_gate_closes_again_when_the_first_configuration_needs_rules():
     announcers = (wire, rules)
     gate = StartGate(rules)
     for batch, rules.prepared in enumerate([True, False]):
-        gate.decided(announcers, batch)
+        gate.apply_decisions(announcers, batch)
     assert (gate.try_open(announcers, 100), wire.batches) == ([], [0])
     rules.prepared = True
     assert gate.try_open(announcers, 101) == [1]
@@ -62,7 +62,7 @@ def test_the_wait_does_not_run_out_while_the_relay_is_blocked():
     gate = StartGate(rules)
     rules.prepared = True
     rules.blocked = True
-    gate.decided(announcers, 1)
+    gate.apply_decisions(announcers, 1)
     assert gate.try_open(announcers, 0) == gate.try_open(announcers, 20) == []
     rules.prepared = False
     rules.blocked = False

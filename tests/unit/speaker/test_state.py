@@ -33,7 +33,7 @@ def test_announced_is_what_the_responder_reported() -> None:
         (("ip", str(VIP)), ("node", "n1"), ("protocol", "layer2"), ("service", "default/web")),
     )
     assert name not in samples(made)
-    layer2(made).announced.reported(VIP, "eth0")
+    layer2(made).announced.add_interface(VIP, "eth0")
     real = vip_status(VIP, made.decider, [layer2(made).status(VIP, made.wall)], made.wall)
     assert (real.announcing, real.interfaces, real.since) == (True, ("eth0",), "wall-1")
     assert (wished.claim, real.claim) == (None, None)
@@ -46,7 +46,7 @@ def test_the_status_of_a_claim() -> None:
 
     def told(claim: State, reason: Reason, at: float, holder: bytes = b"", mac: bytes = b"") -> VipStatus:
         layer2(made).claims.record_claim(ClaimChanged(VIP, claim, reason, holder, mac), at)
-        layer2(made).announced.claim_changed(VIP)
+        layer2(made).announced.withdraw_if_silent(VIP)
         return vip_status(VIP, made.decider, [layer2(made).status(VIP, made.wall)], made.wall)
 
     told(State.ASKING, Reason.WANTED, 2.0)
@@ -75,12 +75,14 @@ def test_no_node_announces_what_its_claim_does_not_allow(claim: State) -> None:
 
     def move(to: State) -> list[Notice]:
         layer2(made).claims.record_claim(ClaimChanged(VIP, to, Reason.WANTED, b""), 2.0)
-        return layer2(made).announced.claim_changed(VIP)
+        return layer2(made).announced.withdraw_if_silent(VIP)
 
     move(State.ANNOUNCING)
-    assert [type(notice) for notice in layer2(made).announced.reported(VIP, "eth0")] == [ServiceAnnounced]
+    assert [type(notice) for notice in layer2(made).announced.add_interface(VIP, "eth0")] == [
+        ServiceAnnounced
+    ]
     assert [type(notice) for notice in move(claim)] == ([] if allowed else [ServiceWithdrawn])
-    assert layer2(made).announced.reported(VIP, "eth1") == []
+    assert layer2(made).announced.add_interface(VIP, "eth1") == []
     shown = vip_status(VIP, made.decider, [layer2(made).status(VIP, made.wall)], made.wall)
     assert (shown.owner, shown.announcing) == ("n1", allowed)
     assert shown.interfaces == (("eth0", "eth1") if allowed else ())

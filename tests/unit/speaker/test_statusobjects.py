@@ -31,9 +31,9 @@ async def test_a_batch_follows_each_change_and_none_comes_without_one(monkeypatc
         tasks.start_soon(writer.run, came)
         (valid,) = await batch()
         assert await batch() == []
-        layer2(made).announced.reported(address, "eth0")
+        layer2(made).announced.add_interface(address, "eth0")
         assert (await batch())[1].node == "n1"
-        layer2(made).announced.silenced(address)
+        layer2(made).announced.remove_address(address)
         assert await batch() == [valid]
         made.take_config(Refusal("overlap"))
         assert [each.result for each in await batch()] == ["Invalid"]

@@ -31,7 +31,7 @@ def config_map(addresses: str) -> ConfigMap:
 def test_a_configuration_refused_for_an_address_in_use_is_taken_once_that_is_gone(owner: bool) -> None:
     speaker = state()
     if owner:
-        layer2(speaker).announced.reported(VIP, "eth0")
+        layer2(speaker).announced.add_interface(VIP, "eth0")
     feed = KubernetesWatches(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
@@ -45,7 +45,7 @@ def test_a_configuration_refused_for_an_address_in_use_is_taken_once_that_is_gon
     speaker.decider.take(2.0)
     feed.retry_config()
     assert (speaker.decider.config is before) is owner, "it is still announced"
-    layer2(speaker).announced.silenced(VIP)
+    layer2(speaker).announced.remove_address(VIP)
     feed.retry_config()
     assert speaker.decider.config is not before
     assert speaker.config_error is None
@@ -61,7 +61,7 @@ def test_pools_that_the_controller_has_moved_every_service_to_are_taken() -> Non
     decider.set_service(service("api", str(VIP + 1)))
     decider.take(2.0)
     for address in (VIP, VIP + 1):
-        layer2(speaker).announced.reported(address, "eth0")
+        layer2(speaker).announced.add_interface(address, "eth0")
     feed = KubernetesWatches(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
@@ -112,7 +112,7 @@ def test_all_addresses_are_looked_at_again_only_when_the_one_that_is_in_the_way_
 
 def test_a_later_configuration_takes_the_place_of_a_refused_one() -> None:
     speaker = state()
-    layer2(speaker).announced.reported(VIP, "eth0")
+    layer2(speaker).announced.add_interface(VIP, "eth0")
     feed = KubernetesWatches(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
@@ -122,7 +122,7 @@ def test_a_later_configuration_takes_the_place_of_a_refused_one() -> None:
     accepted = speaker.decider.config
     speaker.decider.remove_service("default/web")
     speaker.decider.take(2.0)
-    layer2(speaker).announced.silenced(VIP)
+    layer2(speaker).announced.remove_address(VIP)
     feed.retry_config()
     assert speaker.decider.config is accepted
 
@@ -225,5 +225,5 @@ def test_only_the_lists_of_nodes_and_pods_wait_longer_in_a_large_cluster(monkeyp
     reflector = Mock()
     monkeypatch.setattr("speaker.watches.Reflector", reflector)
     options = Mock(lb_class="", resets=False)
-    KubernetesWatches(options=options, state=state(), rng=random.Random(1), put=Mock()).watches(Mock())
+    KubernetesWatches(options=options, state=state(), rng=random.Random(1), put=Mock()).create_watches(Mock())
     assert [each.args[2] for each in reflector.call_args_list if each.kwargs.get("per_node")] == [Node, Pod]

@@ -162,20 +162,22 @@ class Collector:
 
         Only the first snapshot takes long enough to report `progress`.
         """
-        lists = [
-            self._list("pods", self._list_pods, PODS_S),
-            self._list("nodes", self._list_nodes, OBJECTS_S),
-            self._list("services", self._list_services, OBJECTS_S),
-            self._list(RESOURCES, self._list_resources, OBJECTS_S),
-        ]
+        pods = self._start_listing("pods", self._list_pods, PODS_S)
+        nodes = self._start_listing("nodes", self._list_nodes, OBJECTS_S)
+        services = self._start_listing("services", self._list_services, OBJECTS_S)
+        resources = self._start_listing(RESOURCES, self._list_resources, OBJECTS_S)
         if self._first:
             progress("listing the Pods, Nodes and Services")
-            await lists[0].wait()
-            await self._collect_first_answers(lists, progress)
+            await pods.wait()
+            await self._collect_first_answers([pods, nodes, services, resources], progress)
             self._first = bool(self._failure)
         else:
             with anyio.move_on_after(LATER_S):
-                await _all([*self._ask_pods(), *self._ask_table(), *self._ask_endpoints(), *self._compare()])
+                asked = self._ask_pods()
+                asked += self._ask_table()
+                asked += self._ask_endpoints()
+                asked += self._start_comparison()
+                await _all(asked)
         return self._assembled()
 
     async def _collect_first_answers(self, lists: list[anyio.Event], progress: Progress) -> None:
@@ -189,7 +191,7 @@ class Collector:
             progress("asking the speakers")
             await self._ask_few()
         await _all(lists)
-        await _all(self._compare())
+        await _all(self._start_comparison())
         if down_nodes(self._assembled()) != self._down:
             await _all(self._ask_endpoints())
         if (best := self._best()) is not None and best.node != self._table_source:
@@ -214,8 +216,10 @@ class Collector:
         silences = [process.silence for kind in (self._speakers, self._replicas) for process in kind.values()]
         relisted = []
         if any(silences):
-            relisted.append(self._list("pods", self._list_pods, 0.0))
-        await _all([*self._ask_table(), *self._ask_endpoints(), *relisted])
+            relisted.append(self._start_listing("pods", self._list_pods, 0.0))
+        table = self._ask_table()
+        endpoints = self._ask_endpoints()
+        await _all([*table, *endpoints, *relisted])
 
     async def _ask_few(self) -> None:
         """Query all Pods of a small cluster, and fetch the address table without waiting for unresponsive ones."""
@@ -229,7 +233,9 @@ class Collector:
             choice.start_soon(soon)
             await _all(asked)
             choice.cancel_scope.cancel()
-        await _all([*self._ask_table(), *self._ask_endpoints(), *asked])
+        table = self._ask_table()
+        endpoints = self._ask_endpoints()
+        await _all([*table, *endpoints, *asked])
 
     def _assembled(self) -> Snapshot:
         return Snapshot(
@@ -281,7 +287,7 @@ class Collector:
         self._tasks.start_soon(run)
         return request.done
 
-    def _list(self, kind: str, read: Callable[[], Awaitable[None]], kept_s: float) -> anyio.Event:
+    def _start_listing(self, kind: str, read: Callable[[], Awaitable[None]], kept_s: float) -> anyio.Event:
         async def ask() -> None:
             try:
                 with anyio.fail_after(self._where.timeout_s):
@@ -371,14 +377,14 @@ class Collector:
         self._services = tuple(await load_balancers(self.client, DetailedService, objects.service_facts))
         self._services_listed = began
 
-    def _compare(self) -> list[anyio.Event]:
+    def _start_comparison(self) -> list[anyio.Event]:
         """Start comparing the listed Services with the leading controller's cache, if the list or the leader is new."""
         pod = self._assembled().leader_pod()
         if pod is None or not self._services_listed or (pod.name, self._services_listed) == self._compared:
             return []
 
         async def relist() -> tuple[ServiceFacts, ...]:
-            await self._list("services", self._list_services, 0.0).wait()
+            await self._start_listing("services", self._list_services, 0.0).wait()
             if "services" in self._unread:
                 raise SourceError(self._unread["services"])
             return self._services
@@ -398,7 +404,8 @@ class Collector:
                 self._unread[INVENTORY] = str(error)
             self._compared = pod.name, self._services_listed
 
-        return [self._start("/comparison", run, 0.0)]
+        done = self._start("/comparison", run, 0.0)
+        return [done]
 
     def _ask_endpoints(self) -> list[anyio.Event]:
         """Start listing the EndpointSlices if a node is down, and return the events to await.
@@ -412,7 +419,8 @@ class Collector:
             self._unread.pop(_ENDPOINTS, None)
             return []
         kept_s = 0.0 if down != self._down else PODS_S if self._endpoints else OBJECTS_S
-        return [self._list(_ENDPOINTS, partial(self._list_endpoints, down), kept_s)]
+        done = self._start_listing(_ENDPOINTS, partial(self._list_endpoints, down), kept_s)
+        return [done]
 
     async def _list_endpoints(self, down: set[str]) -> None:
         self._down = down
@@ -515,7 +523,7 @@ class Collector:
         if self._first and is_large(len(self._speakers)):
             return  # `_ask_many` refreshes the Pod list once for all unresponsive Pods.
         if isinstance(answer, RequestFailure) and before is not None and not before.silence:
-            await self._list("pods", self._list_pods, 0.0).wait()
+            await self._start_listing("pods", self._list_pods, 0.0).wait()
 
     def _ask_table(self) -> list[anyio.Event]:
         """Start fetching the address table from the best speaker if it is due, and return the events to await."""
@@ -526,7 +534,8 @@ class Collector:
         if self._is_open(name):
             return []
         self._table_source = chosen.node
-        return [self._start(name, partial(self._fetch_table, chosen), self._table_kept_s(name))]
+        done = self._start(name, partial(self._fetch_table, chosen), self._table_kept_s(name))
+        return [done]
 
     def _table_kept_s(self, name: str) -> float:
         """Return how long to cache the address table: longer for a large one, and 0 after a reported change."""

@@ -85,7 +85,7 @@ class Stage:
 
     def turn(self):
         while self.decider.pending:
-            self.notices += self.bgp.decided(self.decider.take(1.0))
+            self.notices += self.bgp.apply_decisions(self.decider.take(1.0))
         self.bgp.tick(time.monotonic())
         while self.calls:
             self.calls.pop(0)()

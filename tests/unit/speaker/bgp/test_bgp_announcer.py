@@ -73,7 +73,7 @@ def test_a_batch_opens_and_closes_sessions_without_a_tick():
     edge = NodeSelector(match_expressions=(LabelRequirement("edge", "Exists"),))
 
     def sessions():
-        stage.bgp.decided(stage.decider.take(1.0))
+        stage.bgp.apply_decisions(stage.decider.take(1.0))
         return list(stage.bgp.routers)
 
     stage.decider.set_config(replace(CONFIG, peers=(ONE, replace(TWO, node_selectors=(edge,)))))

@@ -56,7 +56,7 @@ class Aggregating(DrawnCluster):
     def take_batches(self):
         for node, decider in self.deciders.items():
             while decider.pending:
-                self.announcers[node].decided(decider.take(0.0))
+                self.announcers[node].apply_decisions(decider.take(0.0))
             self.announcers[node].tick(math.inf)
 
     def is_backup(self, node, address):

@@ -137,7 +137,7 @@ def test_a_selector_that_is_first_used_later_sees_the_new_labels():
         pool = Pool("a", networks=(A,), advertisements=(Layer2Advertisement(selectors),))
         selected.append(index.narrowed(service_view(web, []), web, pool, "layer2", 4).scope.nodes)
         nodes["n1"] = Node(metadata=ObjectMeta(name="n1", labels={"rack": "b"}))
-        index.nodes_changed(["n1"])
+        index.update_nodes(["n1"])
     assert selected == [set(), {"n1"}]
 
 
@@ -167,7 +167,7 @@ def test_a_relay_works_only_with_a_proven_neighbour_on_each_segment():
     reporter.proven = frozenset({b"2"})
     reports = {"n3": RelayReport(frozenset({4}))}
     segments = [HopSegment(4, {b"4": "n4"}), HopSegment(4, names)]
-    assert [reporter.report(segments, reports, now) for now in (100, 101)] == [
+    assert [reporter.update_report(segments, reports, now) for now in (100, 101)] == [
         RelayReport(),
         RelayReport(unproven=frozenset({name_hash("n3")})),
     ]

@@ -172,15 +172,15 @@ def test_a_renamed_pool_neither_withdraws_nor_touches_the_table() -> None:
 def test_another_priority_moves_nothing_and_is_told_of_what_this_node_has() -> None:
     made = decider(members=("node-a",))
     announced = Announcements(lambda _: False)
-    announced.decided(announce(made))
-    announced.reported(VIP, "eth0")
+    announced.apply_decisions(announce(made))
+    announced.add_interface(VIP, "eth0")
     lan = Pool("lan", "layer2", (ip_network("198.18.1.0/24"),))
     turns = []
     for priority in (7, -7, 0):
         made.set_config(Config(pools=(replace(lan, priority=priority),)))
         decisions = made.take(2.0)
         assert (decisions.owner_changes, decisions.table, dict(decisions.withdrawn)) == ((), None, {})
-        assert announced.decided(decisions) == []
+        assert announced.apply_decisions(decisions) == []
         turns += [offer.priority for offer in decisions.offered]
     assert turns == [7, -7, 0]
 

@@ -163,12 +163,12 @@ def reporter():
 def test_a_relay_is_reported_only_if_it_works_on_every_segment_of_the_ip_version():
     silent = HopSegment(4, {b"3": "n3"})
     proven = HopSegment(4, {b"2": "n2"})
-    assert reporter().report([proven], WORKING, 0.0).versions == {4}
-    assert reporter().report([silent, proven], WORKING, 0.0).versions == set()
+    assert reporter().update_report([proven], WORKING, 0.0).versions == {4}
+    assert reporter().update_report([silent, proven], WORKING, 0.0).versions == set()
 
 
 def test_the_wait_for_a_neighbours_proof_counts_from_when_it_is_first_missed():
     made = reporter()
     segments = [HopSegment(4, {b"2": "n2", b"3": "n3"})]
-    unproven = [made.report(segments, WORKING, now).unproven for now in (100.0, 100.4, 100.6)]
+    unproven = [made.update_report(segments, WORKING, now).unproven for now in (100.0, 100.4, 100.6)]
     assert unproven == [set(), set(), {name_hash("n3")}]

@@ -75,7 +75,7 @@ def test_a_selector_that_is_first_used_after_a_relabelling_sees_the_new_labels()
     index, nodes = indexed()
     assert narrowed(index, Layer2Advertisement(RACK_A)).scope.nodes == {"n1"}
     nodes["n1"] = machine("n1", labels={"rack": "b"})
-    index.nodes_changed({"n1"})
+    index.update_nodes({"n1"})
     assert narrowed(index, Layer2Advertisement(RACK_B)).scope.nodes == {"n1", "n2", "n3"}
 
 
@@ -90,7 +90,7 @@ def test_a_peer_that_selects_no_node_does_not_gain_a_changed_one():
     index, _ = indexed()
     peers = [edited(PEER, {"node_selectors": ()})]
     assert index.routed(pool(BGP), SERVICE, peers, 4) == set()
-    index.nodes_changed({"n1"})
+    index.update_nodes({"n1"})
     assert index.routed(pool(BGP), SERVICE, peers, 4) == set()
 
 
@@ -102,7 +102,7 @@ def test_all_nodes_that_lose_a_preferred_label_together_lose_its_weight():
     index, nodes = indexed()
     narrowed(index, PREFERS_B)
     nodes.update({name: machine(name, labels={"rack": "c"}) for name in ("n2", "n3")})
-    assert index.nodes_changed({"n2", "n3"})
+    assert index.update_nodes({"n2", "n3"})
     assert narrowed(index, PREFERS_B).weights == {}
 
 

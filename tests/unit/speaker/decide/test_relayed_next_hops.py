@@ -170,7 +170,7 @@ def test_a_report_needs_a_proven_neighbour_on_the_segment_of_the_next_hops():
     segments = cluster().hop_segments()
     reporter = RelayReporter("n1")
     reporter.proven = {ip_address("198.19.0.12").packed, ip_address("2001:2::12").packed}
-    assert reporter.report(segments, {}, 0.0) == RelayReport(frozenset({6}))
+    assert reporter.update_report(segments, {}, 0.0) == RelayReport(frozenset({6}))
 
 
 def test_a_neighbour_that_says_it_relays_is_reported_if_its_proof_stays_out():
@@ -178,8 +178,8 @@ def test_a_neighbour_that_says_it_relays_is_reported_if_its_proof_stays_out():
     reporter = RelayReporter("n1")
     reporter.proven = {ip_address("198.18.0.12").packed}
     reports = dict.fromkeys(NODES, WORKS) | {"n4": NO_RELAY}
-    assert reporter.report(segments, reports, 0.0).unproven == set()
-    assert reporter.report(segments, reports, UNPROVEN_S).unproven == {name_hash("n3")}
+    assert reporter.update_report(segments, reports, 0.0).unproven == set()
+    assert reporter.update_report(segments, reports, UNPROVEN_S).unproven == {name_hash("n3")}
 
 
 @pytest.mark.parametrize("failing", [MOST_UNPROVEN, MOST_UNPROVEN + 1])
@@ -189,7 +189,7 @@ def test_a_report_fits_the_metadata(failing):
     reports = dict.fromkeys(nodes.values(), WORKS)
     reporter.proven = {b"\0"}
     for now in (0.0, UNPROVEN_S):
-        report = reporter.report([HopSegment(4, nodes)], reports, now)
+        report = reporter.update_report([HopSegment(4, nodes)], reports, now)
     assert report.works(4) == (failing <= MOST_UNPROVEN)
     said = Meta.decode(meta("0.1.0", eligible=True, relays=report.versions, unproven=report.unproven))
     assert (said.eligible, set(said.relays), set(said.unproven)) == (True, *report)
@@ -204,7 +204,10 @@ def test_reports_settle_where_two_large_halves_cannot_prove_each_other() -> None
     for second in range(8):
         said = rounds[-1]
         rounds.append(
-            {name: each.report([HopSegment(4, nodes)], said, second) for name, each in reporters.items()}
+            {
+                name: each.update_report([HopSegment(4, nodes)], said, second)
+                for name, each in reporters.items()
+            }
         )
     assert all(each == rounds[3] for each in rounds[3:])
     assert not rounds[-1]["n0"].reaches("n1", 4)

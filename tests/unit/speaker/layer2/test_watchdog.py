@@ -27,7 +27,7 @@ def looks(*seen: tuple[int, int]) -> list[bool]:
     found = []
     watchdog.heard()
     for before, after in seen:
-        found.append(watchdog.check(before))
+        found.append(watchdog.count_check(before))
         watchdog.record_sent(after)
     return found
 
@@ -43,7 +43,7 @@ def test_one_that_still_loads_its_code_has_more_time() -> None:
     watchdog = Watchdog()
     seen = []
     for step in range(STARTUP_CHECKS + 1):
-        seen.append(watchdog.check(10 * step))
+        seen.append(watchdog.count_check(10 * step))
         watchdog.record_sent(10 * step + 10)
     assert seen == [False] * STARTUP_CHECKS + [True]
 
@@ -57,7 +57,7 @@ def test_who_reads_late_or_slowly_is_not() -> None:
 def test_who_has_something_to_say_is_busy_and_does_not_stand_still() -> None:
     watchdog = Watchdog()
     for step in range(20):
-        assert not watchdog.check(10 * step)
+        assert not watchdog.count_check(10 * step)
         watchdog.record_sent(10 * step + 10)
         if step % 3 == 0:
             watchdog.heard()

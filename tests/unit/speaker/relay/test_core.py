@@ -169,7 +169,8 @@ def test_each_segment_has_its_own_group_and_a_bridge_of_pods_has_none():
     cluster["n1"].segments.append(LocalSegment(4, "cni0", ip_interface("198.19.64.1/24")))
     cluster.set_service("web", VIP, on=["n1"])
     cluster.set_service("wan", ROUTED, on=["n1"])
-    kernel = cluster.start_all()["n1"].kernel
+    cluster.start_all()
+    kernel = cluster["n1"].kernel
     core = cluster["n1"].core
     assert kernel.keys(Segment) == {ETH0, 3}
     assert [each.interface for each in core.groups(VIP)] == ["eth0"]
@@ -264,7 +265,8 @@ def test_a_speaker_of_an_earlier_release_is_in_no_group_and_gets_few_proofs():
     cluster = Cluster(4, simulated=ALL[:3])
     cluster["n4"].foreign = False
     cluster.set_service("web", VIP, on=ALL)
-    cluster.start_all().run(60)
+    cluster.start_all()
+    cluster.run(60)
     assert sorted(members(cluster)) == ALL[:3]
     cluster.probes.clear()
     cluster.run(100)
@@ -343,7 +345,8 @@ def test_a_node_that_lacks_only_one_ip_version_does_not_wait():
 def test_an_ip_version_without_services_is_not_waited_for():
     cluster = Cluster(4)
     cluster.set_service("web", VIP, on=ALL)
-    core = booting(cluster.start_all())
+    cluster.start_all()
+    core = booting(cluster)
     assert core.kube_proxy.waiting
     core.set_available(4, True, cluster.now)
     cluster.run(0.5)

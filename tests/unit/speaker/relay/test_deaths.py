@@ -150,7 +150,8 @@ def test_a_node_without_a_speaker_that_has_never_answered_is_not_avoided():
 def test_a_packet_is_dropped_only_if_a_ready_endpoint_is_elsewhere(policy, others, avoided, dropped):
     cluster = Cluster(2)
     cluster.set_service("web", VIP, on=["n2", *others], policy=policy)
-    cluster.start_all().power_off("n2")
+    cluster.start_all()
+    cluster.power_off("n2")
     cluster.run(0)
     assert (bool(cluster["n1"].kernel.avoided), bool(cluster["n1"].kernel.dropped)) == (avoided, dropped)
 
@@ -160,7 +161,8 @@ def test_each_address_avoids_the_valid_endpoints_of_its_own_ip_version():
     pod6 = ip_address("2001:2:0:1::2")
     texts = (pod_ip("n2"), pod6, "web.example", "198.19.64", "198.19.64.256")
     cluster.set_service("web", VIP, VIP6, on=[endpoint("n2", each) for each in texts])
-    cluster.start_all().power_off("n2")
+    cluster.start_all()
+    cluster.power_off("n2")
     cluster.run(0)
     assert [each.address for each in cluster["n1"].core.avoided(VIP6)] == [pod6]
     assert cluster["n1"].kernel.avoided == {pod_ip("n2"), pod6}
@@ -171,7 +173,8 @@ def test_a_host_network_endpoint_is_avoided_while_any_service_has_it():
     host = addresses_of("n2")[0].ip
     cluster.set_service("a", VIP, on=[endpoint("n2", host), "n1"])
     cluster.set_service("b", VIP + 1, on=[endpoint("n2", host)])
-    cluster.start_all().power_off("n2")
+    cluster.start_all()
+    cluster.power_off("n2")
     cluster.run(0)
     kernel = cluster["n1"].kernel
     assert kernel.dropped == {(VIP, host)}
@@ -184,7 +187,8 @@ def test_a_node_behind_a_router_gets_no_proof_and_is_avoided_when_it_dies():
     cluster = Cluster(2, simulated=["n1"])
     cluster["n1"].segments = []
     cluster.set_service("web", ROUTED, on=["n1", "n2"])
-    cluster.start_all().power_off("n2")
+    cluster.start_all()
+    cluster.power_off("n2")
     cluster.run(0)
     assert not cluster.probes[Kind.PROOF]
     assert cluster["n1"].kernel.dropped == {(ROUTED, pod_ip("n2"))}
@@ -343,7 +347,8 @@ def test_one_endpoint_of_three_is_enough_and_the_others_are_left_alone(open_one)
 def test_the_first_endpoint_of_a_silent_node_is_tried_before_anything_is_dropped(powered):
     cluster = Cluster(2, simulated=["n1"])
     cluster.set_service("web", VIP, on=["n1"])
-    cluster.start_all().lost = pings_to("n2")
+    cluster.start_all()
+    cluster.lost = pings_to("n2")
     cluster["n2"].powered = powered
     cluster.report("n2", DEAD)
     cluster.run(1)
@@ -356,7 +361,8 @@ def test_where_ping_never_worked_a_death_is_noticed_as_soon():
     cluster = Cluster(2, simulated=["n1"])
     cluster.set_service("web", VIP, on=["n1", "n2"])
     cluster.lost = pings_to("n2")
-    cluster.start_all().power_off("n2")
+    cluster.start_all()
+    cluster.power_off("n2")
     cluster.run(0)
     assert cluster["n1"].kernel.dropped == {(VIP, pod_ip("n2"))}
 

@@ -54,7 +54,8 @@ def test_nodes_that_list_only_a_management_network():
         machine.segments.append(LocalSegment(9, "mgmt", own))
         cluster.set_node(name, addresses=[own.ip])
     cluster.set_service("web", VIP, on=cluster.machines)
-    assert owned(cluster.start_all()) == [UnprotectedStatus(Gap.NO_GROUP, 4, "eth0")]
+    cluster.start_all()
+    assert owned(cluster) == [UnprotectedStatus(Gap.NO_GROUP, 4, "eth0")]
 
 
 def test_a_node_that_is_alone_on_its_segment():

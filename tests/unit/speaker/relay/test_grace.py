@@ -17,7 +17,8 @@ def silenced(place, *, count=4, address=VIP, spread=False):
     """The cluster, the kernel of a survivor, and the node that had this place in the order and is silent now."""
     cluster = Cluster(count)
     cluster.set_service("web", address, on=cluster.machines, spread=spread)
-    group = members(cluster.start_all(), address)
+    cluster.start_all()
+    group = members(cluster, address)
     victim = [*group, *cluster.machines.keys() - set(group)][place]
     cluster.power_off(victim)
     cluster.run(0)
@@ -42,7 +43,8 @@ def test_new_flows_are_steered_away_at_once_and_open_ones_end_after_the_grace_pe
 def test_closed_entries_are_deleted_once_after_the_grace_period_of_an_owner_without_pods():
     cluster = Cluster(4)
     cluster.set_service("web", VIP, on=cluster.machines)
-    owner, survivor, *_ = members(cluster.start_all(), VIP)
+    cluster.start_all()
+    owner, survivor, *_ = members(cluster, VIP)
     cluster.set_service("web", VIP, on=[survivor])
     cluster.power_off(owner)
     cluster.run(GRACE_S - 0.1)
@@ -110,7 +112,8 @@ def test_the_rules_end_a_grace_period_only_if_the_process_misses_a_check():
 def test_maps_wait_for_the_verdict_on_a_node_that_the_ring_has_lost():
     cluster = Cluster(4, simulated=["n1"])
     cluster.set_service("web", VIP, on=cluster.machines, spread=True)
-    kernel = cluster.start_all()["n1"].kernel
+    cluster.start_all()
+    kernel = cluster["n1"].kernel
     cluster["n2"].powered = False
     before = kernel.of(BucketMap)
     cluster.report("n2", DEAD)

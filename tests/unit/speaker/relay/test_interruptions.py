@@ -122,7 +122,8 @@ def test_a_node_that_returns_enters_a_group_in_which_a_dead_members_place_is_vac
 def test_nothing_waits_for_a_node_that_shuts_down_in_order():
     cluster = Cluster(3)
     cluster.set_service("web", VIP, on=cluster.machines)
-    owner, heir, _ = members(cluster.start_all())
+    cluster.start_all()
+    owner, heir, _ = members(cluster)
     cluster.stop(owner, LEFT)
     cluster.run(2)
     cluster[owner].powered = False

@@ -78,7 +78,8 @@ def test_a_starting_member_never_relays_to_a_node_that_fails_its_proofs():
     cluster.lost = proofs_to(*ORDER[1:9])
     hops = set()
     cluster.after_commit = lambda: hops.add(cluster[OWNER].kernel.via(VIP))
-    cluster.start_all().run(60)
+    cluster.start_all()
+    cluster.run(60)
     assert hops == {node_ip(ORDER[9])}
 
 
@@ -150,7 +151,8 @@ def test_a_start_among_nodes_that_are_still_off_does_not_try_them_all_in_turn():
     for name in set(NAMES) - set(NAMES[::10]):
         cluster[name].powered = False
         cluster.members[name] = DEAD
-    assert cluster.start_all()[first].core.complete
+    cluster.start_all()
+    assert cluster[first].core.complete
 
 
 def test_a_node_whose_speaker_has_crashed_stays_usable():

@@ -152,7 +152,8 @@ def test_syns_are_paced_and_every_namespace_gets_its_verdict():
         cluster.set_service(
             "web", VIP + number, on=["n1", endpoint("n2", FOREIGN + number)], namespace=f"t{number}"
         )
-    tried = lose_n2(cluster.start_all())
+    cluster.start_all()
+    tried = lose_n2(cluster)
     cluster.run(1.5 * RETRY_S)
     assert len(tried) == SYNS_A_ROUND
     cluster.run(0.25)
@@ -194,7 +195,8 @@ def test_a_large_namespace_does_not_keep_a_small_one_waiting(monkeypatch, namesp
     services = [(namespace, VIP + number, on_n2(100)) for number in range(1, 21)] + [("default", VIP, ["n2"])]
     for name, address, endpoints in sorted(services, key=lambda each: each[0]):
         cluster.set_service(f"s{address.packed[-1]}", address, on=endpoints, namespace=name)
-    cluster.start_all().after_commit = lambda: seen.append((VIP, POD) in pairs(cluster))
+    cluster.start_all()
+    cluster.after_commit = lambda: seen.append((VIP, POD) in pairs(cluster))
     monkeypatch.setattr("speaker.relay.planning.planner.WORK_PER_SLICE", 300)
     cluster.power_off("n2")
     cluster.run(0)

@@ -61,7 +61,7 @@ class Bench:
         self.relay = Relay("on", attach(ours, 0), self.decider, loop, lambda *_: True, excluded=["^vnet"])
         self.process = Channel(theirs, EVENTS, COMMANDS)
         elect(self.decider)
-        self.relay.decided(self.decider.take(1.0))
+        self.relay.apply_decisions(self.decider.take(1.0))
 
     async def commit(self):
         while True:

@@ -143,7 +143,8 @@ def test_a_neighbour_that_is_not_proven_gets_no_bucket():
     cluster = Cluster(3, simulated=["n1"])
     cluster["n3"].foreign = False
     cluster.set_service("a", VIP, on=["n3"], spread=True)
-    assert set(targets(cluster.start_all()["n1"])) == {"n1", "n2"}
+    cluster.start_all()
+    assert set(targets(cluster["n1"])) == {"n1", "n2"}
 
 
 def test_addresses_share_a_map_and_one_beyond_the_limit_waits_for_its_turn(monkeypatch):

@@ -41,7 +41,8 @@ def changed(objects, *changes):
         name = ref.name.removeprefix("metallb-")
         if ref.kind == "Pod":
             name = f"{name.rpartition('-')[0]}-{tree['spec']['nodeName']}"
-        by_kind.setdefault(ref.kind, {})[name] = tree
+        by_name = by_kind.setdefault(ref.kind, {})
+        by_name[name] = tree
     return stored(tree for trees in edited(by_kind, *changes).values() for tree in trees.values())
 
 

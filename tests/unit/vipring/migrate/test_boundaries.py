@@ -172,4 +172,4 @@ def test_the_way_back_deletes_the_controllers_lease():
 )
 def test_a_script_refuses_what_kubectl_cannot_do_or_must_not_print(action):
     with pytest.raises(MigrateError):
-        Script().command(action)
+        Script().add_command(action)

@@ -256,13 +256,13 @@ EXPECTED_OF_N1 = Baseline(
 def test_each_action_as_a_command():
     script = Script(baseline=EXPECTED_OF_N1)
     for action in SCRIPTED_ACTIONS:
-        record(script.command(action))
+        record(script.add_command(action))
 
 
 def test_commands_that_read_their_objects_from_files():
     script = Script("config", Path("out"), context="lab")
     for action in SCRIPTED_ACTIONS[:2]:
-        record(script.command(action))
+        record(script.add_command(action))
     for path, text in script.files.items():
         record(f"# {path.as_posix()}", text)
 

@@ -64,4 +64,4 @@ def test_a_sessions_error_is_cut_at_500_characters():
 )
 def test_with_a_skipped_router_the_script_awaits_readiness_only_if_another_session_is_due(item, waits):
     script = Script(baseline=Baseline(frozenset({item}), skipped_peers=frozenset({ROUTER})))
-    assert ('@.type=="Ready"' in script.command(Ready(Pods("lb", "a=b", "n1"), port=7472))) == waits
+    assert ('@.type=="Ready"' in script.add_command(Ready(Pods("lb", "a=b", "n1"), port=7472))) == waits

@@ -356,7 +356,7 @@ def test_a_controller_on_a_dead_node_would_keep_the_next_from_starting():
 
 def test_a_second_run_begins_with_the_speaker_that_is_still_pending():
     paper = Paper(Installation())
-    pod = paper.objects[stopped_at_n1(paper)]
+    pod = paper.objects[move_until_n1(paper)]
     terms = {
         "nodeSelectorTerms": [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n1"]}]}]
     }
@@ -370,7 +370,7 @@ def test_a_second_run_begins_with_the_speaker_that_is_still_pending():
     )
 
 
-def stopped_at_n1(paper):
+def move_until_n1(paper):
     """Take the steps until the first speaker is replaced; the name of its new Pod."""
     for title, actions in paper.forward().steps:
         paper.take(actions)
@@ -385,7 +385,8 @@ def stopped_at_n1(paper):
 def test_a_second_run_begins_with_the_broken_speaker_under_the_users_own_on_delete():
     paper = Paper(Installation())
     paper.speaker.tree["spec"]["updateStrategy"] = {"type": "OnDelete"}
-    paper.objects[stopped_at_n1(paper)]["status"] = {}
+    new_pod = move_until_n1(paper)
+    paper.objects[new_pod]["status"] = {}
     titles = [title for title, _ in paper.forward().steps if "speaker on" in title]
     assert titles == [f"Replace the speaker on {node}" for node in NODES]
     assert not moved(paper).forward().steps
@@ -394,7 +395,8 @@ def test_a_second_run_begins_with_the_broken_speaker_under_the_users_own_on_dele
 @pytest.mark.parametrize("left", [2, 0])
 def test_a_second_run_deletes_nothing_while_new_pods_are_refused(left):
     paper = Paper(Installation())
-    del paper.objects[stopped_at_n1(paper)]
+    new_pod = move_until_n1(paper)
+    del paper.objects[new_pod]
     for ref in list(paper.speaker.pods(paper.objects))[left:]:
         del paper.objects[ref]
     tree = paper.speaker.tree
@@ -435,7 +437,8 @@ def test_an_upgrade_spares_an_frr_k8s_that_the_user_has_installed_since():
     paper = Paper(Installation(mode="frr-k8s"))
     ref = Ref("DaemonSet", SPACE, "frr-k8s-daemon")
     daemon = paper.objects[ref]
-    moved(paper).objects[ref] = daemon
+    moved(paper)
+    paper.objects[ref] = daemon
     paper.add("FRRConfiguration", "mine")
     assert ref in moved(paper, "v:2").objects
 

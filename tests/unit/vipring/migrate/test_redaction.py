@@ -70,7 +70,7 @@ def test_names_and_paths_of_secrets_are_printed(start):
         "--ml-secret-name",
         "memberlist",
     ]
-    assert all(map(Script().command, paper.forward().actions))
+    assert all(map(Script().add_command, paper.forward().actions))
 
 
 def test_messages_of_the_api_server_lose_what_they_quote():

@@ -52,7 +52,7 @@ def installed(paper):
 
 def speakers_back(paper, metallb, *, from_file):
     draft = Draft(paper.objects, metallb, from_file=from_file)
-    draft.speakers_back((), ())
+    draft.restore_speakers((), ())
     return draft.move
 
 
@@ -104,7 +104,7 @@ def test_a_rollback_to_native_mode_does_not_wait_for_another_frr_k8s():
 
 def controller_actions(paper, wanted):
     draft = Draft(paper.objects, installed(Paper(NATIVE)))
-    draft.controller(wanted)
+    draft.replace_controller(wanted)
     return [type(action) for action in draft.move.actions]
 
 
@@ -247,7 +247,7 @@ def test_a_rollback_to_a_file_does_not_replace_another_deployment_of_an_umbrella
     draft = Draft(paper.objects, installed(paper), from_file=True)
     other = deepcopy(paper.controller)
     other.container["image"] = "other"
-    draft.webhook_server(other)
+    draft.restore_webhook_server(other)
     assert draft.move.steps == []
 
 

@@ -35,7 +35,7 @@ STAND_INS = 'sleep() { :; }; kubectl() { case "$*" in *metrics) cat page;; *) ec
 
 
 def check(script, node):
-    return script.command(Ready(Pods("lb", "a=b", node), port=7472))
+    return script.add_command(Ready(Pods("lb", "a=b", node), port=7472))
 
 
 @pytest.mark.system
@@ -83,6 +83,6 @@ def test_the_way_back_asks_frr_k8s_until_each_session_is_established(tmp_path, v
     )
     (tmp_path / "asked").touch()
     script = Script(baseline=Baseline(routers, vrfs={TWICE: vrfs}))
-    commands = f"{kubectl}\n{script.command(Established('lb', 'n1'))}"
+    commands = f"{kubectl}\n{script.add_command(Established('lb', 'n1'))}"
     subprocess.run(["sh", "-e"], input=commands, cwd=tmp_path, text=True, check=True, timeout=20)
     assert (tmp_path / "asked").read_text() == "\n" * (2 + vrfs)

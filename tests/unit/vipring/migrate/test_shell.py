@@ -36,7 +36,7 @@ def take(monkeypatch):
                     replaced.append(action.ref)
                 return ""
 
-            async def _ready(self, wanted):
+            async def _check_ready(self, wanted):
                 return ""
 
             async def _trees(self, pods):

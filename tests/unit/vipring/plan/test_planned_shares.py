@@ -8,7 +8,7 @@ from rich.console import Console
 from tests.unit.vipring.plan.inputs import CONFIG, NODES
 from vipring.plan import render
 from vipring.plan.objectfiles import load
-from vipring.plan.overlay import overlaid
+from vipring.plan.overlay import plan_overlay
 from vipring.plan.planner import Change, plan
 from vipring.tables import shares_line
 
@@ -68,7 +68,7 @@ def test_shares_follow_the_pods_under_local_and_the_nodes_under_cluster():
 
 
 def test_an_overlay_shows_new_shares():
-    result = overlaid(objects(LAN, NODES, web(None)), objects(LAN, NODES, web("true")), plan)
+    result = plan_overlay(objects(LAN, NODES, web(None)), objects(LAN, NODES, web("true")), plan)
     assert result.changes == [Change("shares", ADDRESS, [], ["node-a 25%", "node-b 75%"])]
 
 

@@ -63,7 +63,7 @@ class Cluster:
             process.decider.set_node(node(each))
         process.decider.set_config(CONFIG)
         self._serve(process, self.services)
-        process.journal.joined(process.boot + self.now)
+        process.journal.record_join(process.boot + self.now)
         self.member(name, "memberJoined")
 
     def add(self, *numbers: int) -> None:
@@ -88,14 +88,14 @@ class Cluster:
         """It was last heard now, and is declared dead VERDICT_S later."""
         del self.up[name]
         for process in self.up.values():
-            process.journal.heard(name, process.boot + self.now)
+            process.journal.record_heard(name, process.boot + self.now)
         self.now += VERDICT_S
         self.member(name, "memberDead")
 
     def member(self, name: str, event: str) -> None:
         for other, process in self.up.items():
             if other != name:
-                process.journal.member(name, event, "", process.boot + self.now)
+                process.journal.record_member(name, event, "", process.boot + self.now)
             process.decider.set_members(list(self.up), event if other != name else "joined")
         self.decide()
 
@@ -103,7 +103,7 @@ class Cluster:
         """All elect, and PROBE_S later each new owner announces."""
         for process in self.up.values():
             while process.decider.pending:
-                process.journal.decided(process.decider.take(self.now), process.boot + self.now)
+                process.journal.apply_decisions(process.decider.take(self.now), process.boot + self.now)
         self.now += PROBE_S
         decider = next((process.decider for process in self.up.values()), None)
         for address in {*self.wire, *self.services.values()} if decider is not None else ():
@@ -123,14 +123,14 @@ class Cluster:
         self.wire[address] = self.up[owner].instance
         for name, process in self.up.items():
             if name == owner:
-                process.journal.claiming(address, "toldTo" if holder else "silence", holder or "", None)
+                process.journal.record_claim(address, "toldTo" if holder else "silence", holder or "", None)
                 process.decider.announced(address)
-                process.journal.announced(address, process.boot + self.now)
+                process.journal.record_announcement(address, process.boot + self.now)
             else:
-                process.journal.sighted(address, owner, process.boot + self.now)
+                process.journal.record_sighting(address, owner, process.boot + self.now)
 
     def withdraw(self, address: IPv4Address, name: str, reason: str) -> None:
-        self.up[name].journal.withdrawn(address, reason, self.up[name].boot + self.now + 0.002)
+        self.up[name].journal.record_withdrawal(address, reason, self.up[name].boot + self.now + 0.002)
         if self.holder(address) == name:
             del self.wire[address]
 

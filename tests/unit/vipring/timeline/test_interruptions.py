@@ -208,13 +208,13 @@ class Script:
         getattr(process.journal, method)(*arguments, *times, **more)
 
     def deaf(self, node, start, end):
-        self.write(node, "deaf", at=(start, end))
+        self.write(node, "record_deafness", at=(start, end))
         self.write(node, "tick", at=end + 1)
 
     def verdict(self, witness, node, at, back=None):
-        self.write(witness, "member", node, "memberDead", "", at=at)
+        self.write(witness, "record_member", node, "memberDead", "", at=at)
         if back is not None:
-            self.write(witness, "member", node, "memberJoined", "", at=back)
+            self.write(witness, "record_member", node, "memberJoined", "", at=back)
 
     def texts(self):
         self.cluster.now = 128.0
@@ -223,10 +223,10 @@ class Script:
 
 def test_a_speaker_that_stalls_on_a_running_node_is_no_pause():
     script = Script(3)
-    script.write("n1", "stalled", "a stall", at=0.0)
+    script.write("n1", "record_stall", "a stall", at=0.0)
     script.deaf("n1", 0.0, 6.0)
     for witness in ("n2", "n3"):
-        script.write(witness, "heard", "n1", at=0.0, delays=["kernelAnswers"])
+        script.write(witness, "record_heard", "n1", at=0.0, delays=["kernelAnswers"])
         script.verdict(witness, "n1", 3.0, back=6.1)
     assert script.texts() == ["n1: stalled (a stall)", "n1: declared dead", "n1: joined the ring"]
 

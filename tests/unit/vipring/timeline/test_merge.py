@@ -113,7 +113,7 @@ def test_witnesses_tell_the_moves_of_speakers_that_were_replaced_or_have_no_jour
 def test_a_witness_that_hears_nobody_covers_nothing():
     cluster = Cluster(nodes=2)
     witness = cluster.up["n2"]
-    witness.journal.deaf(witness.boot + 60.0, witness.boot + 62.0)
+    witness.journal.record_deafness(witness.boot + 60.0, witness.boot + 62.0)
     witness.journal.tick(witness.boot + 63.0)
     assert blind(cluster.timeline(old=["n1"])) == [(near(59.6), near(62.4 + REPEATED_S), "notRunning")]
     assert blind(cluster.timeline()) == [], "both have their own journal"
@@ -220,7 +220,9 @@ def test_a_death_with_many_addresses_reads_as_one_line_and_sessions_are_grouped(
     lost = len(cluster.of("n1"))
     cluster.kill("n1")
     for process in cluster.up.values():
-        process.journal.session("198.18.0.1:179", "sessionDown", "hold timer expired", process.boot + 101.0)
+        process.journal.record_session(
+            "198.18.0.1:179", "sessionDown", "hold timer expired", process.boot + 101.0
+        )
     cluster.up["n2"].wrong_s = 30.0
     console = Console(width=80, record=True, file=io.StringIO())
     show(console, cluster.timeline(), UTC)
@@ -240,13 +242,13 @@ def flap(cluster, address, times):
     process = cluster.up[cluster.holder(address)]
     for _ in range(times):
         cluster.now += 0.01
-        process.journal.withdrawn(address, "fenced", process.boot + cluster.now)
-        process.journal.announced(address, process.boot + cluster.now)
+        process.journal.record_withdrawal(address, "fenced", process.boot + cluster.now)
+        process.journal.record_announcement(address, process.boot + cluster.now)
 
 
 def test_a_full_journal_drops_the_oldest_of_one_log_and_says_so():
     cluster = Cluster(nodes=1, services=2)
-    cluster.up["n1"].journal.session("198.18.0.1:179", "sessionUp", "", cluster.up["n1"].boot + 60.0)
+    cluster.up["n1"].journal.record_session("198.18.0.1:179", "sessionUp", "", cluster.up["n1"].boot + 60.0)
     cluster.journals()
     flap(cluster, vip(0), 2500)
     journals = cluster.journals()
@@ -271,11 +273,11 @@ def test_a_full_journal_takes_less_than_750_kb():
         flap(cluster, address, 2200)
         for number in range(1000):
             process.decider.set_slice(piece("web-0", "n1", ready=bool(number % 2)))
-            process.journal.decided(process.decider.take(cluster.now), process.boot + cluster.now)
+            process.journal.apply_decisions(process.decider.take(cluster.now), process.boot + cluster.now)
         for number in range(4000):
-            process.journal.sighted(IPv4Address(address), "n9", process.boot + number)
-            process.journal.member("n9", "memberSuspect", "n8", process.boot + number)
-            process.journal.session("198.18.0.1:179", "sessionDown", "no route", process.boot + number)
+            process.journal.record_sighting(IPv4Address(address), "n9", process.boot + number)
+            process.journal.record_member("n9", "memberSuspect", "n8", process.boot + number)
+            process.journal.record_session("198.18.0.1:179", "sessionDown", "no route", process.boot + number)
             process.journal.tick(process.boot + number + 1)
         used, _ = tracemalloc.get_traced_memory()
     finally:
@@ -296,7 +298,7 @@ def test_a_witness_keeps_the_order_and_the_cause_of_frames_that_it_reads_at_once
     def elect(process):
         labels = {"vipring.io/maintenance": "true"}
         process.decider.set_node(Node(metadata=ObjectMeta(name=owner, labels=labels)))
-        process.journal.decided(process.decider.take(cluster.now), process.boot + cluster.now)
+        process.journal.apply_decisions(process.decider.take(cluster.now), process.boot + cluster.now)
         return process.decider.owner(address)
 
     heir = elect(cluster.up[owner])
@@ -304,7 +306,7 @@ def test_a_witness_keeps_the_order_and_the_cause_of_frames_that_it_reads_at_once
     if not elects_late:
         elect(witness)
     for node in (owner, heir):
-        witness.journal.sighted(address, node, witness.boot + cluster.now)
+        witness.journal.record_sighting(address, node, witness.boot + cluster.now)
     if elects_late:
         elect(witness)
         witness.journal.tick(witness.boot + cluster.now + 0.1)
@@ -313,7 +315,7 @@ def test_a_witness_keeps_the_order_and_the_cause_of_frames_that_it_reads_at_once
 
 def test_a_dead_member_is_no_longer_doubted():
     journal = Cluster(nodes=1).up["n1"].journal
-    journal.heard("n2", 1.0)
+    journal.record_heard("n2", 1.0)
     assert journal.missing_heartbeats() == {"n2"}
-    journal.member("n2", "memberDead", "", 1.5)
+    journal.record_member("n2", "memberDead", "", 1.5)
     assert not journal.missing_heartbeats()

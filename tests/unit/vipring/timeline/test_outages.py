@@ -68,7 +68,7 @@ def change(cluster, *objects, lasts_s=30.0):
 
 def sessions(cluster, event, *names):
     for name in names or cluster.up:
-        cluster.up[name].journal.session(SESSION, event, "", cluster.up[name].boot + cluster.now)
+        cluster.up[name].journal.record_session(SESSION, event, "", cluster.up[name].boot + cluster.now)
 
 
 def outages(timeline):

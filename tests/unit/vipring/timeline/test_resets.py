@@ -43,7 +43,7 @@ class Death:
         process = self.cluster.up[self.others[speaker]]
         name = self.node if node is None else node
         at = process.boot + self.at + after_s
-        process.journal.connections_reset(name, dict.fromkeys(ResetKind, 0) | counts, at, unanswered)
+        process.journal.record_resets(name, dict.fromkeys(ResetKind, 0) | counts, at, unanswered)
 
     def lines(self):
         return [

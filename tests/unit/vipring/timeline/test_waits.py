@@ -32,11 +32,11 @@ def die(cluster, seconds, *delays):
     """The owner falls silent, and is declared dead so much later. Returns it; nobody has elected yet."""
     dead = cluster.holder(ADDRESS)
     del cluster.up[dead]
-    tell(cluster, "heard", dead)
-    tell(cluster, "heard", dead, delays)
+    tell(cluster, "record_heard", dead)
+    tell(cluster, "record_heard", dead, delays)
     cluster.now += seconds
     for process in cluster.up.values():
-        process.journal.member(dead, "memberDead", "", process.boot + cluster.now)
+        process.journal.record_member(dead, "memberDead", "", process.boot + cluster.now)
         process.decider.set_members(list(cluster.up), "memberDead")
     return dead
 
@@ -45,7 +45,7 @@ def elect(cluster):
     """All elect, and nobody announces. Returns the new owner's process."""
     for process in cluster.up.values():
         while process.decider.pending:
-            process.journal.decided(process.decider.take(cluster.now), process.boot + cluster.now)
+            process.journal.apply_decisions(process.decider.take(cluster.now), process.boot + cluster.now)
     return cluster.up[process.decider.owner(ADDRESS)]
 
 
@@ -72,7 +72,7 @@ def test_a_late_verdict_has_the_reasons_of_the_watchers():
 def test_the_reasons_of_a_silence_that_ended_do_not_count():
     cluster = Cluster(services=1)
     owner = cluster.holder(ADDRESS)
-    tell(cluster, "heard", owner, ["lateWatcher"], but=owner)
+    tell(cluster, "record_heard", owner, ["lateWatcher"], but=owner)
     cluster.now += 1
     die(cluster, 1.2, "noWire")
     cluster.decide()
@@ -94,7 +94,7 @@ def test_a_suspicion_that_nobody_confirms():
     dead = cluster.holder(ADDRESS)
     del cluster.up[dead]
     for process in cluster.up.values():
-        process.journal.member(dead, "memberSuspect", "", process.boot + cluster.now)
+        process.journal.record_member(dead, "memberSuspect", "", process.boot + cluster.now)
     cluster.now += 4
     cluster.member(dead, "memberDead")
     assert waits(cluster) == [("detection", 4.0, ("unconfirmed",))]
@@ -104,7 +104,7 @@ def test_a_successor_that_stalled():
     cluster = Cluster(services=1)
     die(cluster, VERDICT_S)
     for process in cluster.up.values():
-        process.journal.stalled("any words", process.boot + cluster.now + 0.5)
+        process.journal.record_stall("any words", process.boot + cluster.now + 0.5)
     cluster.now += 2
     cluster.decide()
     assert waits(cluster) == [("election", 2.0, ("stalled",))]
@@ -116,7 +116,7 @@ def test_a_claim_that_could_not_announce(reason):
     die(cluster, VERDICT_S)
     heir = elect(cluster)
     for each in ("wanted", reason, "wanted", reason):
-        heir.journal.claim_waits(ADDRESS, each)
+        heir.journal.record_claim_wait(ADDRESS, each)
     cluster.now += 3 - PROBE_S
     cluster.decide()
     assert waits(cluster) == [("claim", 3.0, (reason,))]
@@ -124,15 +124,15 @@ def test_a_claim_that_could_not_announce(reason):
 
 def test_the_waits_after_a_boot_count_only_while_they_last():
     cluster = Cluster(services=1)
-    tell(cluster, "waiting", "podNetwork")
+    tell(cluster, "record_wait", "podNetwork")
     cluster.now += 1
-    tell(cluster, "waiting", "kubeProxy")
+    tell(cluster, "record_wait", "kubeProxy")
     cluster.now += 1
     die(cluster, VERDICT_S)
     elect(cluster)
     for reason in ("kubeProxy", "relay", ""):
         cluster.now += 1
-        tell(cluster, "waiting", reason)
+        tell(cluster, "record_wait", reason)
     cluster.decide()
     assert waits(cluster) == [("claim", 3 + PROBE_S, ("kubeProxy", "relay"))]
 

@@ -45,7 +45,7 @@ class Owners:
             self._autoscalers[key] = next(names, f"HorizontalPodAutoscaler {meta.name}")
 
     def of(self, pod: PlacedPod) -> tuple[Owner, Workload | None]:
-        """Return the Pod's workload, and its object if it is a Deployment or a DaemonSet."""
+        """Return the Pod's workload, and its object if it is a Deployment or a DaemonSet. The former is cached."""
         meta = pod.metadata
         controllers = ((each.kind, each.name) for each in meta.owner_references if each.controller)
         kind, name = next(controllers, ("Pod", meta.name))

@@ -52,6 +52,6 @@ def test_a_node_is_no_target_from_its_speaker_s_refusal_until_it_agrees_or_its_n
         ("n2", ALIVE, True, "n2 n3 n4"),
     ):
         before = targets.nodes()
-        changed = targets.see(view(node, "", state, meta=our_meta(eligible=eligible)))
+        changed = targets.record_member(view(node, "", state, meta=our_meta(eligible=eligible)))
         assert targets.nodes() == set(expected.split())
         assert changed == (targets.nodes() != before)

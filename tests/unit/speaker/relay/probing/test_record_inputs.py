@@ -100,7 +100,7 @@ class Records(NodeRecords):
 
     def majority_answers(self, now, answers):
         self.votes_at = math.inf if answers else None
-        return list(self.count_majority(now))
+        return list(self.update_majority(now))
 
     def hangs(self, *responder):
         self.kubelet = "Unknown"

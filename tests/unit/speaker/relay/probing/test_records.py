@@ -76,6 +76,7 @@ def test_one_answer_of_its_responder_clears_a_frozen_node_for_good():
 
 def test_a_released_node_is_silent_again_when_this_one_regains_the_majority():
     network = Network().run(1).cut("n1").run(2 * GRACE_S)
-    network.cut("n2", "n3", "n4").run(2).lost = {"n1"}
+    network.cut("n2", "n3", "n4").run(2)
+    network.lost = {"n1"}
     network.until(lambda: network.results.majority)
     assert network.probes.records.of("n1").state is NodeState.SILENT
