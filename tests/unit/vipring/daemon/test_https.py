@@ -277,7 +277,7 @@ async def test_without_plain_metrics_a_new_speaker_finds_the_bgp_sessions_in_sta
         )
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(serve, pages, listener)
-            assert await scraper.first({"n2": HOST}, bool) == OtherSession("n2", "198.18.0.2:179")
+            assert await scraper.scrape_until({"n2": HOST}, bool) == OtherSession("n2", "198.18.0.2:179")
             tasks.cancel_scope.cancel()
     assert (scraper.silent, asked) == ([], ["metallb.io/node in (n2)"])
 
