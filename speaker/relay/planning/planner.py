@@ -570,14 +570,11 @@ class Planner:
             shortlist = hop.shortlist
             nodes = members.nodes
             released = bool(hop.before_loss) and not awaited and not self._has_vacancy(planned, hop)
-            removed = False
             if released:
                 hop.before_loss = ()
-            elif not spread:
-                removed = shortlist.try_removal(nodes, self._uncounted)
             if spread:
                 awaited |= _among(members.silent, shortlist.leaving(nodes))
-            elif removed:
+            elif not released and shortlist.try_removal(nodes, self._uncounted):
                 if hop.successor is None or members.addresses[hop.successor] == hop.via:
                     continue
             elif members.silent:
