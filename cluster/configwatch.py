@@ -93,7 +93,7 @@ class ConfigWatch:
 
         Call it when the API server responds again. It waits for CATCH_UP_S at most.
         """
-        self._client.recovered()
+        self._client.signal_recovery()
         with anyio.move_on_after(CATCH_UP_S):
             while self._interrupted - self._absent or self._news.is_set():  # noqa: ASYNC110  (only after an outage)
                 await anyio.sleep(GATHER_S)

@@ -135,7 +135,9 @@ class _Trial:
             if failing := await _watch(running, time.monotonic(), WITHIN_S):
                 raise ChaosError(f"requests to {', '.join(failing)} fail before the cut")
             await steering.until_announced(site, by_owner=True, services=site.addresses.keys() - {"routed"})
-            found = await (self._audited() if self._setup.metallb else forecasts.take(lab.kubeconfig, OWNER))
+            found = await (
+                self._forecast_as_viewer() if self._setup.metallb else forecasts.take(lab.kubeconfig, OWNER)
+            )
             if self._logs is not None:
                 await self._vipring(
                     "doctor",
@@ -178,7 +180,7 @@ class _Trial:
                 else [client]
             )
 
-    async def _audited(self) -> forecasts.Forecast:
+    async def _forecast_as_viewer(self) -> forecasts.Forecast:
         """Forecast with the viewer's roles. The API server's audit log also has the requests that it refuses."""
         lab = self._lab
         account = "--serviceaccount=default:viewer"

@@ -101,9 +101,9 @@ class Site:
         if len(self.up) == len(self.lab.nodes):
             await self.lab.wait(relays, WITHIN_S, "the relays' verdicts")
         for kind in ADDRESSES:
-            await self.lab.wait(lambda kind=kind: self._routes(kind), WITHIN_S, f"the routes of {kind}")
+            await self.lab.wait(lambda kind=kind: self._poll_routes(kind), WITHIN_S, f"the routes of {kind}")
 
-    async def _routes(self, kind):
+    async def _poll_routes(self, kind):
         router = self.lab.routers[kind]
         spec = self._specs[kind]
         good = {

@@ -72,13 +72,13 @@ class Crowd:
         for node in REAL:
             site.add_node(node, site.address(node))
         meters.count_broadcasts(site, REAL)
+        version_query = site.spawn(SWITCH, "version", [sys.executable, "-c", _VERSION], piped=True)
+        version, _ = version_query.communicate()
         settings = Settings(
             addresses=layout.addresses,
             absent=layout.newcomer,
             secret=site.key,
-            version=site.spawn(SWITCH, "version", [sys.executable, "-c", _VERSION], piped=True)
-            .communicate()[0]
-            .strip(),
+            version=version.strip(),
             speaker_url=f"http://{site.address(REAL[0])}:{STATUS_PORT}",
         )
         command = [sys.executable, "-m", "bench.scale.stubs"]

@@ -167,14 +167,17 @@ class ApiClient:
     ) -> None:
         await self._http.__aexit__(kind, error, traceback)
 
-    def recovered(self) -> None:
+    def signal_recovery(self) -> None:
         """Wake all tasks that wait in `next_recovery`, because the API server responds again after a failure."""
         if self._recovery is not None:
             self._recovery.set()
             self._recovery = None
 
+    recovered = signal_recovery
+    """The released name of `signal_recovery`."""
+
     async def next_recovery(self) -> None:
-        """Wait for the next call of `recovered`."""
+        """Wait for the next call of `signal_recovery`."""
         self._recovery = self._recovery or anyio.Event()
         await self._recovery.wait()
 

@@ -184,7 +184,7 @@ class Reflector(Generic[T]):
                     self._synced = self._synced or isinstance(output, Synced)
                 case Trouble() | Recovered() | ObjectSkipped():
                     if isinstance(output, Recovered):
-                        self._client.recovered()
+                        self._client.signal_recovery()
                     if self._on_trouble is not None:
                         self._on_trouble(output)
                 case _:

@@ -151,7 +151,7 @@ class FastLane:
 
     def handle_ack(self, sequence: int, now: float) -> bool:
         """Handle an ack. Return False if it answers none of the failure detector's pings."""
-        probe = self._probes.answer(sequence)
+        probe = self._probes.take(sequence)
         if probe is None:
             return False
         name, way = probe
@@ -163,7 +163,7 @@ class FastLane:
 
     def handle_tcp_answer(self, sequence: int) -> bool:
         """Handle an ack over TCP. Return False if it answers none of the failure detector's pings."""
-        probe = self._probes.answer(sequence)
+        probe = self._probes.take(sequence)
         if probe is None:
             return False
         self.monitor.handle_tcp_answer(probe[0])

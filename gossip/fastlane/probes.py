@@ -53,7 +53,7 @@ class PendingProbes:
         self._open[sequence] = _Probe(name, way, now)
         return sequence
 
-    def answer(self, sequence: int) -> tuple[str, Way] | None:
+    def take(self, sequence: int) -> tuple[str, Way] | None:
         """Remove the pending ping with this sequence number. Return its target and how it was sent, or None."""
         probe = self._open.pop(sequence, None)
         return None if probe is None else (probe.name, probe.way)

@@ -417,7 +417,7 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
         while self._responder.fileno() != -1:
             await anyio.wait_readable(self._responder)
             self._watchdog.heard()
-            for event in self._responder.events():
+            for event in self._responder.take_events():
                 self._loop.put(partial(self.heard, event))
 
     @override

@@ -72,7 +72,7 @@ class _Intent(NamedTuple):
 class Responder:
     """A running responder process. Not thread-safe.
 
-    Wait until `fileno()` is readable, then call `events()`. No method blocks, except to reap the process.
+    Wait until `fileno()` is readable, then call `take_events()`. No method blocks, except to reap the process.
     Methods that take addresses raise ResponderError for one of the other family.
     """
 
@@ -95,7 +95,7 @@ class Responder:
         """Start the process, unless that has been done. Raises ResponderError."""
 
     def fileno(self) -> int:
-        """Descriptor that is readable while events wait; -1 after `close` or once `events` returned Exited."""
+        """Descriptor that is readable while events wait; -1 after `close` or once `take_events` returned Exited."""
         return self._child.fileno()
 
     def announce(self, addresses: Collection[Address]) -> None:
@@ -117,7 +117,7 @@ class Responder:
 
         `known` means that a member may have announced them before, so that they are announced in case of doubt.
         `turn` (32 bits, signed) is their priority under the rate limit, lowest first. If the responder's watchdog
-        timer has expired, this call has no effect until `events` has returned the LeaseExpired.
+        timer has expired, this call has no effect until `take_events` has returned the LeaseExpired.
         """
         self._intend(self._packed(addresses), _Intent(_Action.OWN, known=known, turn=turn))
         self._push()
@@ -231,7 +231,7 @@ class Responder:
         # Drop the renewal if the socket is full. If it stays full, the responder's lease expires (LeaseExpired).
         self._child.try_send(Renew(*self._stamp()))
 
-    def events(self) -> list[ResponderEvent]:
+    def take_events(self) -> list[ResponderEvent]:
         """Take the events that the responder has reported, oldest first, and apply them to this handle's state.
 
         A long backlog takes several calls. Exited comes once, last.
@@ -256,6 +256,9 @@ class Responder:
                 self.close()
                 return events[: index + 1]
         return events
+
+    events = take_events
+    """The released name of `take_events`."""
 
     def close(self) -> None:
         """Stop the process and wait for it. A second call does nothing."""

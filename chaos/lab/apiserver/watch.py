@@ -65,7 +65,7 @@ class Watch:
 
         unsubscribe = self._revisions.subscribe(self._kind.resource, notify)
         try:
-            for line in self._first_lines():
+            for line in self._take_first_lines():
                 yield line
             start = anyio.current_time()
             end = start + self._timeout_s
@@ -73,7 +73,7 @@ class Watch:
             last_mark = end - _LAST_BOOKMARK_S
             while True:
                 try:
-                    lines = self._next_lines()
+                    lines = self._take_next_lines()
                 except StatusError as error:
                     yield error_event(error)
                     return
@@ -94,7 +94,7 @@ class Watch:
         finally:
             unsubscribe()
 
-    def _first_lines(self) -> list[bytes]:
+    def _take_first_lines(self) -> list[bytes]:
         """The state as ADDED events, for a watch that does not start from a version."""
         lines: list[bytes] = []
         if self._initial:
@@ -110,7 +110,7 @@ class Watch:
                 lines.append(self._renderer.bookmark(self._cursor, initial_end=True))
         return lines
 
-    def _next_lines(self) -> list[bytes]:
+    def _take_next_lines(self) -> list[bytes]:
         events = self._revisions.events_after(self._kind.resource, self._cursor)
         # The counter is global, so a bookmark may carry it although other kinds moved it.
         self._cursor = max(self._cursor, self._revisions.revision)

@@ -88,7 +88,7 @@ class Conflicts(Generic[T]):
         self._on_a_node = 0
 
     def add(self, name: str, item: T) -> None:
-        """Add an object to the index, so that `check` can report conflicts with it."""
+        """Add an object to the index, so that `check_and_track` can report conflicts with it."""
         claim = self._claim(item)
         bit = 1 << len(self._names)
         self._names.append(name)
@@ -107,10 +107,10 @@ class Conflicts(Generic[T]):
             if self._nodes.match(selector):
                 self._on_a_node |= bit
 
-    def check(self, item: T) -> str | None:
+    def check_and_track(self, item: T) -> str | None:
         """Return the name of the earliest added object that conflicts with `item`, or None if none does.
 
-        It sets `Nodes.needed` if the answer depends on the Nodes' labels.
+        It also tracks, in `Nodes.needed`, whether the answer depends on the Nodes' labels.
         """
         claim = self._claim(item)
         found = _union(self._by_subject, claim.subjects) & ~self._by_value[claim.value]

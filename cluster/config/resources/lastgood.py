@@ -99,7 +99,7 @@ def select_usable(
         for name, item in sorted(candidates, key=lambda named: not for_all_nodes(named[1].node_selectors)):
             if name in kept:
                 continue
-            rival = conflicts.check(item)
+            rival = conflicts.check_and_track(item)
             if rival is None:
                 kept[name] = item
                 conflicts.add(name, item)

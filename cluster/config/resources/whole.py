@@ -272,7 +272,7 @@ class _Reader:
         written = self._parse_all(PEER, lambda resource: peer_of(resource, profiles, self._secrets))
         known = Conflicts(session_claim, self.nodes)
         for name, peer in written.items():
-            same = known.check(peer)
+            same = known.check_and_track(peer)
             if same is not None:
                 cure = ": delete one, or select other nodes"
                 self._blame_both(PEER, name, same, "spec: names the same router as", cure)
@@ -336,7 +336,7 @@ class _Reader:
             conflicts.add(name, advertisement)
         cure = " for the same routes: must be equal, or be for other peers, nodes or aggregation lengths"
         for name, advertisement in reversed(list(written.items())):
-            other = conflicts.check(advertisement)
+            other = conflicts.check_and_track(advertisement)
             if other is not None:
                 field = (
                     "localPref" if advertisement.localpref != written[other].localpref else "asPathPrepend"

@@ -131,7 +131,7 @@ def test_nothing_is_kept_of_an_address_that_was_taken_over(ends: tuple[Responder
         responder.hand_over([VIP], "n2")
         other.commands()
         other.tell(ClaimChanged(VIP, state, reason, b""))
-        responder.events()
+        responder.take_events()
         responder.hand_over([VIP], "n2")
         assert len(other.commands()) == again
 
@@ -176,7 +176,7 @@ def test_table_of_an_ended_lease_is_sent_again_only_when_the_caller_knows(
     other.tell(LeaseExpired(1.0, 1))
     responder.announce([VIP, VIP + 1])
     assert other.changes() == [(Add, 0, {VIP + 1})], "still the epoch that ended: the responder ignores it"
-    assert responder.events() == [LeaseExpired(1.0, 1)]
+    assert responder.take_events() == [LeaseExpired(1.0, 1)]
     responder.renew()
     (renewal,) = other.commands()
     assert renewal.epoch == 1
@@ -207,11 +207,11 @@ def test_never_blocks_and_catches_up(ends: tuple[Responder, Other]) -> None:
 @pytest.mark.system
 def test_events_in_order_and_without_blocking(ends: tuple[Responder, Other]) -> None:
     responder, other = ends
-    assert responder.events() == []
+    assert responder.take_events() == []
     told: list[ResponderEvent] = [Announced(VIP, "eth0", 1.0), LeaseExpired(2.0, 1)]
     other.tell(*told)
-    assert responder.events() == told
-    assert responder.events() == []
+    assert responder.take_events() == told
+    assert responder.take_events() == []
 
 
 @pytest.mark.system
@@ -220,8 +220,8 @@ def test_end_of_the_process_is_told_once(ends: tuple[Responder, Other]) -> None:
     other.tell(Exited("the responder process failed: OSError: no"))
     other.link.close()
     other.process.kill()
-    assert responder.events() == [Exited("the responder process failed: OSError: no")]
-    assert responder.events() == []
+    assert responder.take_events() == [Exited("the responder process failed: OSError: no")]
+    assert responder.take_events() == []
     assert responder.fileno() == -1
     responder.announce([VIP])
     responder.renew()
@@ -233,7 +233,7 @@ def test_silent_end_is_told_with_its_cause() -> None:
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     with subprocess.Popen(["sh", "-c", "exit 3"]) as process:
         theirs.close()
-        assert Responder(link=ours, pid=process.pid).events() == [
+        assert Responder(link=ours, pid=process.pid).take_events() == [
             Exited("the responder process ended with status 3")
         ]
 
@@ -243,7 +243,7 @@ def test_nonsense_is_told(ends: tuple[Responder, Other]) -> None:
     responder, other = ends
     other.link.send(b"\xff\xff")
     other.process.kill()
-    (event,) = responder.events()
+    (event,) = responder.take_events()
     assert isinstance(event, Exited)
     assert event.detail.startswith("the responder process sent what cannot be read: a frame of 2 bytes: ")
 

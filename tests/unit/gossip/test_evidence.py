@@ -119,7 +119,9 @@ def test_only_another_hosts_answer_proves_the_link():
 def test_an_ack_is_accepted_once_within_the_pings_lifetime():
     probes = PendingProbes(Context(FAST, random.Random(1)))
     old, young, _ = (probes.ask("a", Way.DIRECT, 100 + share * LIFETIME_S) for share in (0, 0.1, 1))
-    assert [probes.answer(each) for each in (old, young, young)] == [None, ("a", Way.DIRECT), None]
+    assert probes.take(old) is None
+    assert probes.take(young) == ("a", Way.DIRECT)
+    assert probes.take(young) is None
 
 
 @pytest.mark.parametrize("skipped", [0, 1])

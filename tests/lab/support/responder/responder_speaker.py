@@ -48,7 +48,7 @@ if __name__ == "__main__":
     while True:
         ready, _, _ = select.select([responder.fileno(), sys.stdin.fileno()], [], [], 0.25)
         responder.renew()
-        events = responder.events()
+        events = responder.take_events()
         for event in events:
             tell(event)
         if any(isinstance(event, Exited) for event in events):

@@ -82,7 +82,7 @@ class Server:
     async def __anext__(self):
         await never()
 
-    def recovered(self):
+    def signal_recovery(self):
         self.recoveries += 1
 
 

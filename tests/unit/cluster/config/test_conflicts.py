@@ -56,4 +56,4 @@ def test_the_index_finds_what_speakers_call_a_contradiction():
     for one, other, version in product(every, every, (4, 6)):
         conflicts = Conflicts(partial(preference_claim, [version]), Nodes(()))
         conflicts.add("one", one)
-        assert (conflicts.check(other) == "one") == one.contradicts(other, version)
+        assert (conflicts.check_and_track(other) == "one") == one.contradicts(other, version)
