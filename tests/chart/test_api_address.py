@@ -43,7 +43,8 @@ def test_only_its_value_gives_the_service_a_class_and_the_users_class_wins(each_
     own = {"apiServer": ON["apiServer"] | {"ownClass": True}}
     plain, classed, users = map(each_helm.render, (ON, own, own | {"loadBalancerClass": "a.b/c"}))
     assert users["Service/metallb-api"]["spec"]["loadBalancerClass"] == "a.b/c"
-    assert classed["Service/metallb-api"]["spec"].pop("loadBalancerClass") == API_CLASS
+    assert classed["Service/metallb-api"]["spec"]["loadBalancerClass"] == API_CLASS
+    del classed["Service/metallb-api"]["spec"]["loadBalancerClass"]
     # Nothing else differs, so replacing the Service restarts no Pod.
     assert classed == plain
 

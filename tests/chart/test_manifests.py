@@ -51,7 +51,8 @@ def test_the_workloads_are_those_of_the_manifest(like_plain: dict, part: str) ->
         # Only the chart starts new Pods before it stops the old ones (docs/decisions/060-controller-updates.md).
         assert spec["strategy"]["rollingUpdate"] == {"maxSurge": "100%", "maxUnavailable": 0}
         spec["strategy"]["rollingUpdate"] = {"maxSurge": 0, "maxUnavailable": "100%"}
-        assert spec["template"]["spec"]["topologySpreadConstraints"][0].pop("matchLabelKeys")
+        label_keys = spec["template"]["spec"]["topologySpreadConstraints"][0].pop("matchLabelKeys")
+        assert label_keys
     assert spec == workload(PLAIN, part)["spec"]
 
 

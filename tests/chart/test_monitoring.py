@@ -115,7 +115,8 @@ def with_rules(**values: object) -> dict:
 def test_the_rules_are_those_of_the_file_for_the_jobs_of_the_release(each_helm: Helm) -> None:
     found = rules_of(each_helm.render(with_rules()))
     for rule in found.values():
-        assert rule["annotations"].pop("message") == rule["annotations"]["summary"]
+        message = rule["annotations"].pop("message")
+        assert message == rule["annotations"]["summary"]
         rule["expr"] = re.sub(r'job=~"metallb\|.*?"', 'job=~".+"', rule["expr"])
     assert found == RULES
 

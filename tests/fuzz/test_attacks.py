@@ -195,9 +195,11 @@ async def test_a_flood_under_a_wrong_key_leaves_acks_to_real_members_in_time() -
             )
             print(f"{told} of {sent} packets; {what}")
             assert sent >= 4750 * FLOOD_S
-            assert told.pop("refused") > sent / 2, "the flood did not reach the ring"
+            refused = told.pop("refused")
+            assert refused > sent / 2, "the flood did not reach the ring"
             # Both ask in each pace, unless they are late themselves.
-            assert told.pop("answered") > FLOOD_S / PACE_S
+            answered = told.pop("answered")
+            assert answered > FLOOD_S / PACE_S
             assert len(took) > FLOOD_S / PACE_S
             assert usual <= USUAL_S, what
             assert late + lost <= LATE_MAX * (len(took) + lost), what

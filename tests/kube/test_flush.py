@@ -27,7 +27,7 @@ async def requests(site):
     """Yields a function that waits until requests succeed again, and returns when each failed one began."""
     clients = [await site.start_client("requests", service, PORT_BLOCK) for service in (CLUSTER, LOCAL)]
 
-    async def failures(since):
+    async def wait_and_list_failures(since):
         now = time.monotonic()
 
         async def clean():
@@ -37,8 +37,8 @@ async def requests(site):
         return [one.started - since for each in clients for one in each.record().failed(since)]
 
     try:
-        await failures(0.0)
-        yield failures
+        await wait_and_list_failures(0.0)
+        yield wait_and_list_failures
     finally:
         for each in clients:
             each.kill()
@@ -77,7 +77,7 @@ async def last_moves(site):
     ids=str,
 )
 async def test_a_flush_moves_the_addresses_and_a_restart_of_kube_proxy_does_not(variant):
-    async with running_site(variant) as site, requests(site) as failures:
+    async with running_site(variant) as site, requests(site) as wait_and_list_failures:
 
         async def named():
             return await faults(site.lab) == (1, [("KubeProxyRulesLost", site.owner)])
@@ -86,7 +86,7 @@ async def test_a_flush_moves_the_addresses_and_a_restart_of_kube_proxy_does_not(
         moves = await last_moves(site)
         for _ in range(RESTARTS):
             await restart_kube_proxy(site)
-        assert await failures(began) == []
+        assert await wait_and_list_failures(began) == []
         assert await last_moves(site) == moves
         *_, log = site.lab.container_logs(site.owner, "speaker")
         assert "kubeProxyLost" not in log.read_text()
@@ -100,12 +100,12 @@ async def test_a_flush_moves_the_addresses_and_a_restart_of_kube_proxy_does_not(
             flushed = time.monotonic()
             await run(site.lab, site.owner, ["nft", "flush ruleset"])
             await until("status does not name the node", named, 30)
-            outage_s = max(await failures(flushed), default=0.0)
+            outage_s = max(await wait_and_list_failures(flushed), default=0.0)
             print(f"{variant}: requests failed for {outage_s:.2f} s")
             assert outage_s <= RECOVERY_S
 
             began = time.monotonic()
             await restart_kube_proxy(site)
             await site.settled()
-            assert await failures(began) == []
+            assert await wait_and_list_failures(began) == []
             assert await faults(site.lab) == (0, [])

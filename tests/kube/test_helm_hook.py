@@ -151,16 +151,19 @@ def test_a_corrected_file_leaves_helm_no_pod_template_to_change(plane, release, 
     right = old.helm("get", "manifest", "metallb")
     old.upgrade()
 
-    def back_to(text):
+    def migrate_back_to(text):
         (tmp_path / "metallb.yaml").write_text(text)
         migrate(plane, old.helm.namespace, "--back", f"--to={tmp_path / 'metallb.yaml'}")
         return old.kubectl.json("daemonsets,deployments")["items"]
 
-    back_to(right.replace("      containers:", "      nodeSelector: {rack: wrong}\n      containers:"))
-    workloads = back_to(right)
+    migrate_back_to(
+        right.replace("      containers:", "      nodeSelector: {rack: wrong}\n      containers:")
+    )
+    workloads = migrate_back_to(right)
     for tree in workloads:
         assert tree["spec"] == before[str(ref_of(tree))]["spec"]
-    assert [*map(identity, back_to(right))] == [*map(identity, workloads)]
+    repeated = migrate_back_to(right)
+    assert [*map(identity, repeated)] == [*map(identity, workloads)]
     old.rolls_back(before)
 
 

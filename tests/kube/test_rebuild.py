@@ -87,7 +87,7 @@ async def test_an_empty_cluster_gets_a_ring_whose_key_stays(tool, tmp_path):
         tools = Tools(lab, tmp_path)
         speakers = "speaker" if tool == "kustomize" else "metallb-speaker"
 
-        async def synced(*, earlier=False):
+        async def sync_and_read_secret(*, earlier=False):
             await anyio.to_thread.run_sync(partial(tools.sync, tool, earlier=earlier))
             tools.kubectl("rollout", "status", f"daemonset/{speakers}")
             for job in tools.kubectl("get", "jobs", "-o", "name").split():
@@ -96,8 +96,8 @@ async def test_an_empty_cluster_gets_a_ring_whose_key_stays(tool, tmp_path):
             secret = tools.kubectl.json(f"secret/{speakers.replace('speaker', 'memberlist')}")
             return secret["metadata"]["uid"], secret["data"]
 
-        first = await synced()
-        assert await synced() == first
-        assert await synced(earlier=True) == first
+        first = await sync_and_read_secret()
+        assert await sync_and_read_secret() == first
+        assert await sync_and_read_secret(earlier=True) == first
         tools.kubectl("delete", "jobs", "--all")
-        assert await synced() == first
+        assert await sync_and_read_secret() == first

@@ -102,12 +102,12 @@ def left(kubectl):
     return [name for name in names.split() if "reporter" in name or "marked-pods" in name]
 
 
-def keeps_the_publication(api, namespace, upgrade):
+def upgrade_and_check_publication(api, namespace, upgrade):
     path = config_map_path(namespace)
     data = {"n1": "published"}
     api.patch(path, {"data": data})
     upgrade()
-    return api.get(path).get("data") == data
+    assert api.get(path).get("data") == data
 
 
 def test_with_kubectl_the_account_never_has_rights_without_the_policies(plane, api, installer):
@@ -128,7 +128,7 @@ def test_with_kubectl_the_account_never_has_rights_without_the_policies(plane, a
     changed_file = (MANIFESTS / "reporter.yaml").read_text().replace("labels: {app: metallb}", "labels: {}")
     # The policies have defaulted fields, so a change to server-side apply must take them over.
     for flags in ([], ["--server-side", "--force-conflicts"]):
-        assert keeps_the_publication(
+        upgrade_and_check_publication(
             api, NAMESPACE, partial(kubectl, "apply", *flags, "-f", "-", stdin=changed_file)
         )
 
@@ -154,7 +154,8 @@ def test_helm_adds_it_to_an_older_release_and_removes_its_rights_first(plane, ap
     ):
         assert "ignored" not in helm(*upgrade, "--set=reporter.enabled=true")
         await_confinement(plane, version, "metallb-reporter")
-        assert removal[0] != "uninstall" or keeps_the_publication(api, version, partial(helm, *upgrade))
+        if removal[0] == "uninstall":
+            upgrade_and_check_publication(api, version, partial(helm, *upgrade))
         since = plane.audit.mark()
         helm(*removal)  # the upgrade's hook meets three workloads
         assert (changed(plane, since), left(kubectl)) == (["rights"] * 4 + ["policies"] * 8, []), removal

@@ -94,7 +94,7 @@ async def only_one_process_keeps_net_admin(lab):
 
 
 async def maintenance_reports_its_connections(lab, owner, address):
-    async def posted(reason):
+    async def wait_for_event(reason):
         async def there():
             return bool(await events(lab, reason))
 
@@ -107,12 +107,12 @@ async def maintenance_reports_its_connections(lab, owner, address):
         try:
             label = {"metadata": {"labels": {"vipring.io/maintenance": "true"}}}
             await lab.api.patch(f"/api/v1/nodes/{owner}", label, msgspec.Raw)
-            assert "still carries 1 open TCP connection" in await posted("connectionsOpen")
+            assert "still carries 1 open TCP connection" in await wait_for_event("connectionsOpen")
             assert "still carries: 1" in await explain(lab, "--node", owner)
             assert not await events(lab, "connectionsEnded")
         finally:
             client.terminate()
-    await posted("connectionsEnded")
+    await wait_for_event("connectionsEnded")
 
 
 async def the_death_of_the_process_ends_the_speaker(lab, stage):

@@ -41,7 +41,7 @@ async def lab() -> AsyncIterator[Lab]:
         yield running
 
 
-async def neighbour(lab: Lab, host: str, address: str) -> str:
+async def resolve_anew(lab: Lab, host: str, address: str) -> str:
     """The MAC address that a host's kernel finds for an address when it asks anew.
 
     It is empty if none is found within half a second.
@@ -53,9 +53,9 @@ async def neighbour(lab: Lab, host: str, address: str) -> str:
     return entry.split()[0] if entry else ""
 
 
-async def found(lab: Lab, host: str, address: str) -> str:
-    """Like `neighbour`, but the host asks until it gets an answer."""
-    return await lab.wait(lambda: neighbour(lab, host, address), SOON_S, f"an answer for {address}")
+async def resolve_until_answered(lab: Lab, host: str, address: str) -> str:
+    """Like `resolve_anew`, but the host asks until it gets an answer."""
+    return await lab.wait(lambda: resolve_anew(lab, host, address), SOON_S, f"an answer for {address}")
 
 
 async def answers(lab: Lab, path: Path, vip: str, senders: tuple[str, ...]) -> set[str]:
@@ -87,18 +87,20 @@ async def test_a_suppressing_switch_answers_for_the_dead_but_not_the_observer(la
     n1 = str(plan.address if version == 4 else plan.address6)
     program = await awkward.suppress(lab)
     try:
-        assert await found(lab, "client", n1) == mac, "flooded, since the switch did not know it"
+        assert await resolve_until_answered(lab, "client", n1) == mac, (
+            "flooded, since the switch did not know it"
+        )
         await lab.disconnect("n1")
         try:
-            assert await found(lab, "client", n1) == mac, "answered from the cache"
-            assert await neighbour(lab, "observer", n1) == ""
+            assert await resolve_until_answered(lab, "client", n1) == mac, "answered from the cache"
+            assert await resolve_anew(lab, "observer", n1) == ""
         finally:
             await lab.connect("n1")
     finally:
         await awkward.flood(lab, program)
     await lab.disconnect("n1")
     try:
-        assert await neighbour(lab, "client", n1) == ""
+        assert await resolve_anew(lab, "client", n1) == ""
     finally:
         await lab.connect("n1")
 
@@ -106,13 +108,13 @@ async def test_a_suppressing_switch_answers_for_the_dead_but_not_the_observer(la
 @both_families
 async def test_a_stranger_answers_for_what_is_not_there(lab: Lab, version: int) -> None:
     absent = ABSENT[version]
-    assert await neighbour(lab, "client", absent) == ""
+    assert await resolve_anew(lab, "client", absent) == ""
     program = await awkward.meddle(lab)
     try:
-        assert await found(lab, "client", absent) == STRANGER.mac
+        assert await resolve_until_answered(lab, "client", absent) == STRANGER.mac
     finally:
         await awkward.end(program)
-    assert await neighbour(lab, "client", absent) == ""
+    assert await resolve_anew(lab, "client", absent) == ""
 
 
 async def test_kernels_answer_hosts_and_not_martians(lab: Lab, tmp_path: Path) -> None:

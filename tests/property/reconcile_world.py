@@ -103,7 +103,8 @@ class World:
 
     def delete(self) -> None:
         key = f"default/{self.rng.choice(NAMES)}"
-        if self.objects.pop(key, None) is not None:
+        if key in self.objects:
+            del self.objects[key]
             self.events.append((key, None))
 
     def edit_status(self) -> None:

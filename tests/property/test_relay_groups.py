@@ -85,12 +85,27 @@ def test_a_shortlist_foresees_whom_it_lists_and_loses_the_others_cheaply(limited
         assert shortlist.try_removal(frozenset(shortlist.listed), nobody)
 
 
-def test_an_update_returns_about_how_many_hashes_it_has_computed(monkeypatch):
-    hashed = set()
+def record_hashes(monkeypatch):
+    """Returns a list that gets a node's name each time it is hashed."""
+    hashed = []
     digests = relay.digests
     digest = relay.digest
-    monkeypatch.setattr(relay, "digests", lambda nodes, text: hashed.update(nodes) or digests(nodes, text))
-    monkeypatch.setattr(relay, "digest", lambda node, text: hashed.add(node) or digest(node, text))
+
+    def recording_digests(nodes, text):
+        hashed.extend(nodes)
+        return digests(nodes, text)
+
+    def recording_digest(node, text):
+        hashed.append(node)
+        return digest(node, text)
+
+    monkeypatch.setattr(relay, "digests", recording_digests)
+    monkeypatch.setattr(relay, "digest", recording_digest)
+    return hashed
+
+
+def test_an_update_returns_about_how_many_hashes_it_has_computed(monkeypatch):
+    hashed = record_hashes(monkeypatch)
     rng = random.Random(SEED)
     names = [f"n{number}" for number in range(40)]
     shortlist = Shortlist(GroupRule(str(SEED), SMALL))
@@ -99,7 +114,7 @@ def test_an_update_returns_about_how_many_hashes_it_has_computed(monkeypatch):
         hashed.clear()
         nodes ^= frozenset(rng.sample(names, rng.choice([1, 20])))
         count = shortlist.update(nodes, frozenset())
-        assert len(hashed) <= count <= 2 * len(hashed) + 1, SEED
+        assert len(set(hashed)) <= count <= 2 * len(set(hashed)) + 1, SEED
 
 
 def test_a_node_that_returns_to_a_small_cluster_costs_no_hash():
@@ -192,11 +207,7 @@ def test_a_verdict_costs_few_hashes_and_one_commit(monkeypatch):
         cluster.set_service(f"s{number}", VIPS[0] + number, on=["n2", "n3"])
     cluster.start_all()
     kernel = cluster["n1"].kernel
-    hashed = []
-    digests = relay.digests
-    digest = relay.digest
-    monkeypatch.setattr(relay, "digests", lambda nodes, text: hashed.extend(nodes) or digests(nodes, text))
-    monkeypatch.setattr(relay, "digest", lambda node, text: hashed.append(node) or digest(node, text))
+    hashed = record_hashes(monkeypatch)
     before = kernel.commits
     cluster.power_off("n2")
     cluster.run(0)
@@ -220,7 +231,12 @@ def test_a_large_verdict_changes_all_groups_at_once_and_needs_few_frames(monkeyp
     sent = []
     hops = []
     apply = kernel.apply
-    kernel.apply = lambda command: sent.append(command) or apply(command)
+
+    def record_and_apply(command):
+        sent.append(command)
+        return apply(command)
+
+    kernel.apply = record_and_apply
     cluster.after_commit = lambda: hops.append(kernel.of(NextHop))
     cluster.power_off("n2")
     cluster.run(0)

@@ -55,7 +55,7 @@ async def names(client):
     return [each["metadata"]["name"] for each in (await client.get(PATH, dict))["items"]]
 
 
-async def writes_in(made, seconds):
+async def sleep_and_count_writes(made, seconds):
     made.audit.reset()
     await anyio.sleep(seconds)
     return made.audit.count(verbs=WRITES)
@@ -72,7 +72,8 @@ def test_deleted_objects_back_off_but_no_new_decision_waits(tmp_path, monkeypatc
             await patch(client, path, *arguments)
         if name in fought:
             await client.delete(f"{PATH}/{name}")
-            await patch(client, path, *arguments) if before_the_status else None
+            if before_the_status:
+                await patch(client, path, *arguments)
 
     async def play():
         async with speaker(tmp_path / "kubeconfig") as made:
@@ -82,7 +83,7 @@ def test_deleted_objects_back_off_but_no_new_decision_waits(tmp_path, monkeypatc
                 made.objects.want(reports("abcdef"))
                 await anyio.sleep(600)
             assert [each["event"] for each in lines] == ["writesUndone"]
-            assert await writes_in(made, 300) == 0
+            assert await sleep_and_count_writes(made, 300) == 0
             assert made.objects.repairs.undone() == {
                 "ServiceL2Status": [f"default/{each}" for each in "abcdef"]
             }

@@ -29,12 +29,13 @@ async def lone_speaker(cluster, *flags, env=None):
     return (await cluster.start_speakers(*flags, nodes=["n1"], env=env))["n1"]
 
 
-async def owner_and_other(cluster, *flags):
+async def start_owner_and_other(cluster, *flags):
     """Start two speakers. The first one that is returned owns the address."""
     speakers = await cluster.start_speakers(*flags, nodes=TWO_NODES)
     await cluster.until(cluster.owners)
     (owner,) = cluster.owners()
-    return speakers.pop(owner), *speakers.values()
+    owning = speakers.pop(owner)
+    return owning, *speakers.values()
 
 
 async def seconds_until(cluster, condition):
@@ -85,7 +86,7 @@ async def test_beside_a_metallb_that_heeds_the_exclude_label_only_always_ignores
 
 @pytest.mark.parametrize(("flags", "moves"), [(["--cordon-is-maintenance"], True), ([], False)], ids=str)
 async def test_a_cordon_moves_the_address_only_with_the_flag(cluster, flags, moves):
-    owner, other = await owner_and_other(cluster, *flags)
+    owner, other = await start_owner_and_other(cluster, *flags)
     cluster.put("Node", owner.node, spec={"unschedulable": True})
     assert await cluster.within(5, lambda: cluster.owners() == [other.node]) is moves
 
@@ -120,7 +121,7 @@ async def test_both_responders_get_the_pace_and_the_arp_responder_the_switchs_li
 
 
 async def test_under_an_arp_limit_a_leaving_speaker_waits_longer_for_its_successor(cluster):
-    owner, _ = await owner_and_other(cluster, "--arp-limit=15")
+    owner, _ = await start_owner_and_other(cluster, "--arp-limit=15")
     began = anyio.current_time()
     await owner.terminate()
     assert LIMITED_HANDOVER_S < anyio.current_time() - began < LIMITED_HANDOVER_S + 2
@@ -140,7 +141,7 @@ async def test_under_an_arp_limit_a_leaving_speaker_waits_longer_for_its_success
     ids=str,
 )
 async def test_the_flags_decide_how_soon_a_dead_owner_is_replaced(cluster, flags, least_s, most_s):
-    owner, other = await owner_and_other(cluster, *flags)
+    owner, other = await start_owner_and_other(cluster, *flags)
     await anyio.sleep(3)
     cluster.cut_power(owner.node)
     assert least_s < await seconds_until(cluster, lambda: other.arp.owned) < most_s
@@ -191,7 +192,7 @@ async def test_without_net_admin_a_speaker_is_ready_unless_it_must_relay(cluster
 
 
 async def test_a_dead_owners_idle_clients_are_reset_after_the_grace_period(cluster):
-    owner, other = await owner_and_other(cluster, "--connection-grace-period=8s")
+    owner, other = await start_owner_and_other(cluster, "--connection-grace-period=8s")
     cluster.cut_power(owner.node)
     assert 7 < await seconds_until(cluster, lambda: other.relay.got(relay.ProbeClients)) < 9
     assert (await other.get("/members")).json()["grace_s"] == 8

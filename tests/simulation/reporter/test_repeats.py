@@ -71,7 +71,7 @@ def test_only_the_first_writes_to_a_slow_server_are_repeated(website, held_s):
     assert core.repeat_count == repeats > 0
 
 
-def next_pauses(world, heal):
+def heal_and_measure_pauses(world, heal):
     """The node returns, and etcd drops the write that restores its endpoint.
 
     Returns the pauses between its attempts.
@@ -94,7 +94,9 @@ def test_recent_slow_answers_delay_only_the_first_repeat(website, held_s, idle_s
     heal = schedule.cable_cut(world, "n3")
     until_the_first_attempt(world)
     world.clock.run(4 * held_s + idle_s)
-    assert next_pauses(world, heal)[:2] == pytest.approx([pause_s, FIRST_PAUSE_S * GROWTH], abs=0.1)
+    assert heal_and_measure_pauses(world, heal)[:2] == pytest.approx(
+        [pause_s, FIRST_PAUSE_S * GROWTH], abs=0.1
+    )
 
 
 def test_the_wait_for_an_election_is_no_slow_answer(website):
@@ -103,7 +105,7 @@ def test_the_wait_for_an_election_is_no_slow_answer(website):
     world.clock.after(1.5, schedule.etcd_election(world, ""))
     world.clock.run(2.5)
     assert len(world.kubernetes.marked()) == 1
-    assert next_pauses(world, heal)[0] == pytest.approx(FIRST_PAUSE_S, abs=0.03)
+    assert heal_and_measure_pauses(world, heal)[0] == pytest.approx(FIRST_PAUSE_S, abs=0.03)
 
 
 def test_the_first_attempt_succeeds_after_a_webhook_has_held_it(website):

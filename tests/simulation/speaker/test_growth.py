@@ -46,7 +46,7 @@ def fields(value):
     return [*getattr(value, "__dict__", ()), *slots] if ours else []
 
 
-def grown(churn):
+def run_and_measure_growth(churn):
     """What is larger after the second series of cycles than after the first."""
     counts = []
     for first in (0, CYCLES):
@@ -163,9 +163,9 @@ class ControllerChurn:
 
 @pytest.mark.parametrize("churn", [DecisionChurn, RelayChurn, ControllerChurn])
 def test_nothing_grows(churn):
-    assert grown(churn()) == {}
+    assert run_and_measure_growth(churn()) == {}
 
 
 def test_nodes_that_are_never_forgotten_are_noticed(monkeypatch):
     monkeypatch.setattr(Decider, "remove_node", lambda *_: None)
-    assert grown(DecisionChurn())["Election._nodes"] == CYCLES
+    assert run_and_measure_growth(DecisionChurn())["Election._nodes"] == CYCLES

@@ -95,7 +95,7 @@ def connections(net: Network) -> list:
     return [net.connect(version) for version in VERSIONS]
 
 
-def survive(net: Network, first: Node, then: Node) -> list[bool]:
+def move_and_check_survival(net: Network, first: Node, then: Node) -> list[bool]:
     """Whether connections through one node survive the address's move to another."""
     net.move(first)
     opened = connections(net)
@@ -399,7 +399,7 @@ def tcp_loose_off():
     net.group()
     for node in net.nodes:
         node.sysctl("netfilter/nf_conntrack_tcp_loose", 0)
-    assert survive(net, a, b) == BOTH
+    assert move_and_check_survival(net, a, b) == BOTH
 
 
 @case
@@ -584,8 +584,8 @@ def only_services_addresses():
     a, b = net.nodes
     net.group()
     b.commit(*(entry._replace(present=False) for entry in b.state(a) if isinstance(entry, NextHop)))
-    assert survive(net, a, b) == NEITHER
-    assert survive(net, b, a) == BOTH
+    assert move_and_check_survival(net, a, b) == NEITHER
+    assert move_and_check_survival(net, b, a) == BOTH
 
 
 @case
@@ -659,7 +659,8 @@ def conntrack():
     assert delete(b, udp=True) == (0, 0)
     assert a.established() == 2
     a.commit(*(ServiceAddress(packed(vip), present=False) for vip in VIP.values()))
-    assert (delete(c, udp=True), a.established()) == ((0, 0), 0)
+    assert delete(c, udp=True) == (0, 0)
+    assert a.established() == 0
     a.commit(*a.state(b))
     assert delete(c, udp=False) == (2, 0)
     assert [net.datagram(flow) for flow in flows] == [c, c]

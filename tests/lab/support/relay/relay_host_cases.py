@@ -19,7 +19,14 @@ from announcer.relay.ruleset import rules
 from chaos import released
 from tests import debian
 from tests.lab.support.relay import client_cases
-from tests.lab.support.relay.relay_cases import BOTH, Cases, avoided, connections, proofs, survive
+from tests.lab.support.relay.relay_cases import (
+    BOTH,
+    Cases,
+    avoided,
+    connections,
+    move_and_check_survival,
+    proofs,
+)
 from tests.lab.support.relay.relay_hosts import (
     IP,
     PATIENCE_S,
@@ -77,7 +84,7 @@ def loads_at_boot(node: Node) -> bool:
     return '"eth0" . ' in node.run(*as_root("--net"), "sh", "-c", "nft -f - && nft list ruleset", text=saved)
 
 
-def first_event(node: Node):
+def sync_and_take_event(node: Node):
     events = []
     with node.entered():
         table.Table(4, events.append).sync(0)
@@ -217,21 +224,21 @@ def avoided_beside(commit: str) -> None:
     a.child.stop()
     a.nft("".join(f"delete table {ip} vipring_relay\n" for ip in IP.values()))
 
-    def new_connections() -> set[Node]:
+    def open_more_connections() -> set[Node]:
         assert all_work(opened)
         opened.extend(connections(net))
         return nodes_of(opened[-2:])
 
     for _ in range(2):
         run_release(commit, a, *a.state(b), *avoided(c))
-        assert new_connections() == {b}
+        assert open_more_connections() == {b}
         a.start()
         a.commit()
-        assert new_connections() == {b}, "before the new speaker has a complete state"
+        assert open_more_connections() == {b}, "before the new speaker has a complete state"
         a.commit(*a.state(b), replace=True)
-        assert new_connections() == {c}, "the release's elements are gone"
+        assert open_more_connections() == {c}, "the release's elements are gone"
         a.commit(*avoided(c))
-        assert new_connections() == {b}
+        assert open_more_connections() == {b}
         assert not any(isinstance(event, Restored) for event in a.events)
         a.child.stop()
         run_release(commit, a)
@@ -381,7 +388,7 @@ def sets_of_a_newer_nft_do_no_harm():
     b.child.stop()
     b.start()
     b.commit()
-    assert survive(net, a, b) == BOTH, "a restart keeps the elements"
+    assert move_and_check_survival(net, a, b) == BOTH, "a restart keeps the elements"
 
 
 @case
@@ -406,12 +413,12 @@ def errors_name_their_cause():
     script = rules.script
     # A chain of this hook cannot translate addresses.
     rules.script = lambda *given, **more: script(*given, **more).replace("goto answer_proof", "masquerade")
-    refused = first_event(a)
+    refused = sync_and_take_event(a)
     assert refused.reason is Reason.KERNEL
     assert "masquerade`" in refused.detail, refused
     rules.script = script
     nftables._call_library = lambda _script: os.kill(os.getpid(), signal.SIGSEGV)
-    assert first_event(a)[1:] == (Reason.LIBRARY_CRASHED, "signal 11")
+    assert sync_and_take_event(a)[1:] == (Reason.LIBRARY_CRASHED, "signal 11")
 
 
 if __name__ == "__main__":

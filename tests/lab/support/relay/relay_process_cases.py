@@ -32,12 +32,21 @@ from announcer.relay.messages import (
 from announcer.relay.ruleset.elements import version_of_entry
 from announcer.relay.segments import SEGMENTS
 from chaos.lab import modules
-from tests.lab.support.relay.relay_cases import BOTH, NEITHER, Cases, connections, dropped, proofs, survive
+from tests.lab.support.relay.relay_cases import (
+    BOTH,
+    NEITHER,
+    Cases,
+    connections,
+    dropped,
+    move_and_check_survival,
+    proofs,
+)
 from tests.lab.support.relay.relay_hosts import (
     IP,
     VERSIONS,
     VIP,
     Network,
+    Node,
     address,
     packed,
     wait,
@@ -77,18 +86,18 @@ def flush_and_restore():
     a, b = net.nodes
     net.group()
     saved = b.saved_ruleset()
-    assert survive(net, a, b) == BOTH
+    assert move_and_check_survival(net, a, b) == BOTH
     for damage in ("delete table {} vipring_relay", "flush table {} vipring_relay"):
         relayed = b.counters().relayed
         b.nft("\n".join(map(damage.format, IP.values())))
         assert {b.event(Restored).version for _ in VERSIONS} == set(VERSIONS)
-        assert survive(net, a, b) == BOTH
+        assert move_and_check_survival(net, a, b) == BOTH
         assert b.counters().relayed > relayed
     # A firewall that loads a saved ruleset brings old elements back.
     b.commit(*b.state(None), replace=True)
     b.nft(f"flush ruleset\n{saved}")
     assert {b.event(Restored).version for _ in VERSIONS} == set(VERSIONS)
-    assert survive(net, a, b) == NEITHER
+    assert move_and_check_survival(net, a, b) == NEITHER
     # kube-proxy's rules go too, and come back later.
     net.group()
     b.events.clear()
@@ -97,7 +106,7 @@ def flush_and_restore():
     b.proxy(b)
     for version in VERSIONS:
         b.event(Available, version=version)
-    assert survive(net, a, b) == BOTH
+    assert move_and_check_survival(net, a, b) == BOTH
 
 
 @case
@@ -187,14 +196,14 @@ def expiry():
 
     renew(0, answering=0.01)
     wait("no answer", lambda: proofs(a, b) == NEITHER)
-    assert survive(net, a, b) == BOTH
+    assert move_and_check_survival(net, a, b) == BOTH
     renew(table.RENEW_S - 1, answering=60)
     assert proofs(a, b) == NEITHER
     renew(table.RENEW_S)
     assert proofs(a, b) == BOTH
     renew(2 * table.RENEW_S, live=0.01)
     wait("expiry", lambda: "host" not in b.nft("list set ip6 vipring_relay live"))
-    assert survive(net, a, b) == NEITHER
+    assert move_and_check_survival(net, a, b) == NEITHER
     assert [each.node for each in connections(net)] == [b, b]
 
 
@@ -214,38 +223,41 @@ _IPVS_MODE = (
 )
 
 
+def commit_and_take_events(node: Node) -> list:
+    node.commit()
+    found = node.events
+    node.events = []
+    return found
+
+
 @case
 def kube_proxy_is_detected():
     modules.load("ip_tables", "ip6_tables")
     net = Network(1, proxy=False)
     (a,) = net.nodes
 
-    def status() -> list:
-        a.commit()
-        found = a.events
-        a.events = []
-        return found
-
     def load(backend: str, text: str) -> None:
         for program in ("iptables", "ip6tables"):
             a.run(f"{program}-{backend}-restore", text=text)
 
     missing = [Unavailable(version, Reason.NO_KUBE_PROXY) for version in VERSIONS]
-    assert status() == missing
+    assert commit_and_take_events(a) == missing
     assert a.nft("list ruleset") == ""
     for backend in ("nft", "legacy"):
         load(backend, IPTABLES_MODE)
-        assert status() == [Available(version, f"iptables-{backend}") for version in VERSIONS]
+        assert commit_and_take_events(a) == [
+            Available(version, f"iptables-{backend}") for version in VERSIONS
+        ]
         load(backend, _IPVS_MODE)
-        assert status() == [
+        assert commit_and_take_events(a) == [
             Available(version, f"iptables-{backend}", proxy_missing=True) for version in VERSIONS
         ]
         a.nft("".join(f"delete table {ip} vipring_relay\n" for ip in IP.values()))
-        assert status() == missing
+        assert commit_and_take_events(a) == missing
     a.proxy(a)
-    assert status() == [Available(version, "nftables") for version in VERSIONS]
+    assert commit_and_take_events(a) == [Available(version, "nftables") for version in VERSIONS]
     a.ip("link add kube-ipvs0 type bridge")
-    assert status() == [Available(version, "ipvs") for version in VERSIONS]
+    assert commit_and_take_events(a) == [Available(version, "ipvs") for version in VERSIONS]
 
 
 _ANTREA = """*raw
@@ -268,71 +280,69 @@ def other_proxies_are_detected():
     (a,) = net.nodes
     works = [Available(version, "nftables") for version in VERSIONS]
 
-    def changes() -> list:
-        a.commit()
-        found = a.events
-        a.events = []
-        return found
-
-    def turns_the_relay_off(reason: Reason) -> None:
-        assert changes() == [Unavailable(version, reason) for version in VERSIONS]
+    def commit_and_expect_no_relay(reason: Reason) -> None:
+        assert commit_and_take_events(a) == [Unavailable(version, reason) for version in VERSIONS]
         assert "vipring" not in a.nft("list tables")
 
-    def antrea(backend: str, rule: str) -> None:
+    def load_antrea(backend: str, rule: str) -> None:
         for program in ("iptables", "ip6tables"):
             a.run(f"{program}-{backend}-restore", text=_ANTREA.format(rule))
 
-    assert changes() == works
+    assert commit_and_take_events(a) == works
     for backend in ("nft", "legacy"):
-        antrea(backend, _PROXY_ALL)
-        turns_the_relay_off(Reason.ANTREA)
-        antrea(backend, "")
-        assert changes() == works
+        load_antrea(backend, _PROXY_ALL)
+        commit_and_expect_no_relay(Reason.ANTREA)
+        load_antrea(backend, "")
+        assert commit_and_take_events(a) == works
     for ip in IP.values():
         a.nft(
             f"table {ip} antrea {{ chain raw-prerouting-proxy-all {{ counter; }}; "
             "chain forward-offload { counter; }; }"
         )
-    turns_the_relay_off(Reason.ANTREA)
+    commit_and_expect_no_relay(Reason.ANTREA)
     a.nft("\n".join(f"flush chain {ip} antrea raw-prerouting-proxy-all" for ip in IP.values()))
-    assert changes() == works
+    assert commit_and_take_events(a) == works
 
     a.ip("link add bpfin.cali type veth peer name bpfout.cali")
-    turns_the_relay_off(Reason.CALICO)
+    commit_and_expect_no_relay(Reason.CALICO)
     a.ip("link del bpfin.cali", "link add vxlan.calico type bridge")
-    assert changes() == works
+    assert commit_and_take_events(a) == works
 
     with tempfile.NamedTemporaryFile("w") as symbols:
         # This case has its own mount namespace.
         a.run("mount", "--bind", symbols.name, "/proc/kallsyms")
         Path(symbols.name).write_text(_CILIUM.format("cil_sock4_post_bind"))
-        assert changes() == [], "that is the Cilium of another network namespace"
+        assert commit_and_take_events(a) == [], "that is the Cilium of another network namespace"
         a.ip("link add cilium_host type bridge")
-        turns_the_relay_off(Reason.CILIUM)
+        commit_and_expect_no_relay(Reason.CILIUM)
         Path(symbols.name).write_text(_CILIUM.format("cil_sock4_connect"))
         a.ip("link del cilium_host", "link add cilium_host type bridge")
-        assert changes() == [each._replace(reset_limits=(ResetLimit.CILIUM,)) for each in works]
+        assert commit_and_take_events(a) == [
+            each._replace(reset_limits=(ResetLimit.CILIUM,)) for each in works
+        ]
 
 
 @case
 def other_proxies_are_named_without_kube_proxy():
     (a,) = Network(1, proxy=False).nodes
 
-    def reasons() -> set:
+    def commit_and_read_reasons() -> set:
         a.events = []
         a.commit()
         return {(each.reason, "Cilium" in each.detail) for each in a.events}
 
     a.commit()
     a.ip("link add bpfin.cali type veth peer name bpfout.cali")
-    assert reasons() == {(Reason.CALICO, False)}
+    assert commit_and_read_reasons() == {(Reason.CALICO, False)}
     with tempfile.NamedTemporaryFile("w") as symbols:
         a.run("mount", "--bind", symbols.name, "/proc/kallsyms")
         a.ip("link del bpfin.cali", "link add cilium_host type bridge")
-        assert reasons() == {(Reason.NO_KUBE_PROXY, True)}, "the kernel hides the programs' names"
+        assert commit_and_read_reasons() == {(Reason.NO_KUBE_PROXY, True)}, (
+            "the kernel hides the programs' names"
+        )
         Path(symbols.name).write_text(_CILIUM.format("cil_sock4_post_bind"))
         a.ip("link del cilium_host", "link add cilium_host type bridge")
-        assert reasons() == {(Reason.CILIUM, False)}
+        assert commit_and_read_reasons() == {(Reason.CILIUM, False)}
 
 
 @case
@@ -345,7 +355,7 @@ def rules_are_read_after_a_change_and_for_a_renewal():
         process = Stepped(*b.state(a))
         reads.reset_mock()
         assert (process.check(16), process.now, reads.call_count) == ([], 72, 2 * len(VERSIONS))
-        assert survive(net, a, b) == BOTH
+        assert move_and_check_survival(net, a, b) == BOTH
         assert [each.relayed > 0 for each in process.check()] == [True]
         b.nft("flush table ip vipring_relay")
         assert Restored(4) in process.check()
@@ -366,7 +376,7 @@ def the_next_check_finds_what_nftables_does_not_count():
     with a.entered():
         process = Stepped()
 
-        def found() -> list:
+        def run_checks() -> list:
             events = process.check()
             assert process.check(2) == []
             return [a.as_with_dup(each) for each in events]
@@ -379,11 +389,11 @@ def the_next_check_finds_what_nftables_does_not_count():
             ("*filter\nCOMMIT\n", legacy._replace(proxy_missing=True)),
         ):
             a.run("iptables-legacy-restore", text=rules)
-            assert found() == [event]
+            assert run_checks() == [event]
         a.ip("link add kube-ipvs0 type bridge")
-        assert found() == [Available(version, "ipvs") for version in VERSIONS]
+        assert run_checks() == [Available(version, "ipvs") for version in VERSIONS]
         a.ip("link del kube-ipvs0")
-        assert found() == [Available(version, "ipvs", proxy_missing=True) for version in VERSIONS]
+        assert run_checks() == [Available(version, "ipvs", proxy_missing=True) for version in VERSIONS]
 
 
 @case
@@ -449,14 +459,14 @@ def privileges_and_library():
     a.commit()
     assert "libnftables" not in Path(f"/proc/{a.child.pid}/maps").read_text()
 
-    def first_event():
+    def sync_and_take_event():
         events = []
         with a.entered():
             table.Table(4, events.append).sync(0)
         return events[0]
 
     nftables.LIBRARY = "libnftables.so.missing"
-    assert first_event().reason is Reason.NO_LIBRARY
+    assert sync_and_take_event().reason is Reason.NO_LIBRARY
     with a.entered():
         if not (pid := os.fork()):
             events = []

@@ -69,7 +69,7 @@ def two_nodes() -> tuple[Network, Node, Node]:
     return net, a, b
 
 
-def direct(net: Network, source: Host, server: Node, version: int) -> Connection:
+def connect_directly(net: Network, source: Host, server: Node, version: int) -> Connection:
     client = source.socket(version)
     client.connect((server.endpoint[version], 8080))
     return net.accept(client)
@@ -115,7 +115,9 @@ def every_kind(net: Network, a: Node, b: Node) -> list[Connection]:
     by_service = [
         net.connect(version, source=host) for version in VERSIONS for host in (net.client, a.pod, a)
     ]
-    return by_service + [direct(net, host, b, version) for version in VERSIONS for host in (a.pod, a)]
+    return by_service + [
+        connect_directly(net, host, b, version) for version in VERSIONS for host in (a.pod, a)
+    ]
 
 
 def orders(node: Node, death: int = 1, **options) -> list[ResetConnections]:
@@ -175,17 +177,17 @@ def a_pod_under_an_ingress_policy_gets_a_reset():
 def the_relay_resets_an_idle_client_of_a_load_balancer_and_no_other():
     net, a, b = two_nodes()
     opened = connections(net)
-    others = [direct(net, a.pod, b, version) for version in VERSIONS]
-    assert reset_by_the_relay(a, b, opened) == [True, True]
+    others = [connect_directly(net, a.pod, b, version) for version in VERSIONS]
+    silence_and_delete_flows(a, b)
+    assert [is_reset(each) for each in opened] == [True, True]
     assert counted(a, 2) == {0: 2}
     b.nft("delete table inet deaf")
     assert all(each.works() for each in others)
 
 
-def reset_by_the_relay(owner: Node, dead: Node, opened: list[Connection]) -> list[bool]:
+def silence_and_delete_flows(owner: Node, dead: Node) -> None:
     dead.nft(DEAF)
     owner.child.send(*(DeleteFlows(packed(dead.endpoint[version]), tcp=True) for version in VERSIONS))
-    return [is_reset(each) for each in opened]
 
 
 @case
@@ -220,7 +222,8 @@ def clients_behind_a_nat_router_and_a_firewall_get_a_reset():
     for each in opened[20:]:
         each.client.shutdown(socket.SHUT_WR)
         assert each.server.recv(1) == b""
-    assert reset_by_the_relay(a, b, opened) == [True] * len(opened)
+    silence_and_delete_flows(a, b)
+    assert [is_reset(each) for each in opened] == [True] * len(opened)
 
 
 def end(host: str, port: int, *_) -> bytes:
@@ -275,7 +278,8 @@ def a_client_that_has_closed_its_own_direction_gets_a_reset():
     for each in opened:
         each.client.shutdown(socket.SHUT_WR)
         assert each.server.recv(1) == b""
-    assert reset_by_the_relay(a, b, opened) == [True, True]
+    silence_and_delete_flows(a, b)
+    assert [is_reset(each) for each in opened] == [True, True]
 
 
 @case
@@ -431,14 +435,14 @@ def waiting_and_new_dials_to_a_dead_pod_are_refused_until_the_stop():
     a.child.send(StopResets(1))
     wait("the end", lambda: not any(refused_elements(a, stage) for stage in synrules.STAGES))
     b.pod.nft("delete table inet deaf")
-    assert all(direct(net, host, b, version).works() for version in VERSIONS for host in (a.pod, a))
+    assert all(connect_directly(net, host, b, version).works() for version in VERSIONS for host in (a.pod, a))
 
 
 @case
 def only_the_named_port_is_refused_and_no_syn_to_a_service():
     net, a, b = two_nodes()
     refuse(a, b, port=8081)
-    assert all(direct(net, a.pod, b, version).works() for version in VERSIONS)
+    assert all(connect_directly(net, a.pod, b, version).works() for version in VERSIONS)
     refuse(a, b, port=8080, ports=2)
     assert all(is_refused(start_dial(a.pod, b, version)) for version in VERSIONS)
     assert all(net.connect(version, source=host).works() for version in VERSIONS for host in (a.pod, a))
@@ -449,7 +453,7 @@ def later_only_a_repeated_syn_is_refused_so_a_new_pod_gets_its_connections():
     net, a, b = two_nodes()
     refuse(a, b)
     wait("the end of the first stage", lambda: not refused_elements(a, synrules.STAGES[0]))
-    assert all(direct(net, host, b, version).works() for version in VERSIONS for host in (a.pod, a))
+    assert all(connect_directly(net, host, b, version).works() for version in VERSIONS for host in (a.pod, a))
     b.pod.nft(DEAF)
     dials = [start_dial(host, b, version) for version in VERSIONS for host in (a.pod, a)]
     assert [is_refused(each) for each in dials] == [True] * 4

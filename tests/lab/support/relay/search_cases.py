@@ -183,7 +183,7 @@ def a_stale_connection_is_reset_although_the_other_nodes_drop_it():
         each.server.close()
     for node in others:
         node.nft("table inet unready { chain only { type filter hook forward priority 0; policy drop; }; }")
-    assert [is_reset(each) for each in opened] == BOTH
+    assert [send_and_check_reset(each) for each in opened] == BOTH
 
 
 @case
@@ -210,7 +210,7 @@ RST = 0x04
 _stray_ports = itertools.count(1000)
 
 
-def copies(net: Network, *kinds: int, to: int = 80, times: int = 1) -> set[int]:
+def send_and_count_copies(net: Network, *kinds: int, to: int = 80, times: int = 1) -> set[int]:
     """How many packets for the address the nodes send to each other.
 
     They get single segments with these flags and no connection.
@@ -250,8 +250,8 @@ def a_stray_segment_visits_each_node_once():
     with_known_neighbours(net)
     for size in (2, 3, 6):
         net.group(*net.nodes[:size], large=size > ttl.SMALL_GROUP)
-        assert copies(net, ACK, FIN, RST) == {size}
-    assert copies(net, SYN, to=81) == {0}
+        assert send_and_count_copies(net, ACK, FIN, RST) == {size}
+    assert send_and_count_copies(net, SYN, to=81) == {0}
 
 
 @case
@@ -267,14 +267,14 @@ def a_stray_segment_for_a_spread_address_goes_round_each_group_once():
     # One hop leads to the target, unless that is the owner.
     for how in (CLUSTER, local({a: 1, b: 2, c: 4})):
         net.spread(how)
-        assert copies(net, ACK, FIN, RST, times=10) == {3 + 3, 1 + 3 + 3}
-        assert copies(net, ACK, FIN, to=81, times=5) <= {3 + 3, 1 + 3 + 3}
+        assert send_and_count_copies(net, ACK, FIN, RST, times=10) == {3 + 3, 1 + 3 + 3}
+        assert send_and_count_copies(net, ACK, FIN, to=81, times=5) <= {3 + 3, 1 + 3 + 3}
     net.spread(local({b: 1, c: 1}))
-    assert copies(net, ACK, FIN) == {1 + 2 + 3}
-    assert copies(net, SYN) == {1}
-    assert copies(net, SYN, to=81, times=5) == {0}
+    assert send_and_count_copies(net, ACK, FIN) == {1 + 2 + 3}
+    assert send_and_count_copies(net, SYN) == {1}
+    assert send_and_count_copies(net, SYN, to=81, times=5) == {0}
     net.spread(local({b: 1, c: 1}, by_client=True))
-    assert copies(net, SYN, to=81, times=5) == {1}
+    assert send_and_count_copies(net, SYN, to=81, times=5) == {1}
     related_flows.assign_helpers(net)
     related_flows.a_stray_datagram_makes_one_hop_unless_it_is_expected(net)
     # From here on the client resets the stray SYNs' connections, which would spoil a count.
@@ -283,7 +283,7 @@ def a_stray_segment_for_a_spread_address_goes_round_each_group_once():
     related_flows.follow_their_first_flow(net)
 
 
-def is_reset(connection) -> bool:
+def send_and_check_reset(connection) -> bool:
     try:
         connection.client.sendall(b"?")
         connection.client.recv(1)
@@ -305,7 +305,7 @@ def a_dead_owners_connection_is_reset_if_kube_proxy_picks_its_dead_pod():
         each.client.sendall(b"?")
     assert not readable([each.client for each in opened], QUIET_S), "in the grace period they wait"
     b.commit(*(Rejected(packed(a.endpoint[each]), address=packed(VIP[each])) for each in VERSIONS))
-    assert [is_reset(each) for each in opened] == BOTH
+    assert [send_and_check_reset(each) for each in opened] == BOTH
 
 
 @case
@@ -336,15 +336,15 @@ def another_services_entries_for_the_same_pod_change_nothing():
     a.commit(*(NextHop(a.eth0, packed(vip), packed(vip), present=False) for vip in VIP.values()))
     listeners = [net.client.socket(version, socket.SOCK_RAW, socket.IPPROTO_TCP) for version in VERSIONS]
 
-    def resets(port: int) -> int:
+    def send_and_count_resets(port: int) -> int:
         for version in VERSIONS:
             bare_ack(net, version, port, to=80)
         return sum(bool(readable([each], QUIET_S)) for each in listeners)
 
-    assert resets(9000) == 0
+    assert send_and_count_resets(9000) == 0
     deleted = give_up([packed(vip) for vip in VIP.values()])
     assert (deleted.tcp >= len(opened), deleted.udp) == (True, 2)
-    assert resets(9001) == 2
+    assert send_and_count_resets(9001) == 2
 
 
 @case
@@ -376,7 +376,7 @@ def a_dead_owners_connection_is_reset_although_closed_ones_had_its_port():
     for node in (a, b):
         node.child.send(DeleteClosed())
         assert node.event(FlowsDeleted).tcp
-    assert all(map(is_reset, opened))
+    assert all(map(send_and_check_reset, opened))
     table = a.run("cat", "/proc/self/net/nf_conntrack")
     assert all(f" sport={each.client.getsockname()[1]} " in table for each in (untouched, *living))
     assert all_work(living)

@@ -18,7 +18,7 @@ from tests.lab.support.relay import (
     second_network_cases,
     spread_cases,
 )
-from tests.lab.support.relay.relay_cases import BOTH, Cases, connections, proofs, survive
+from tests.lab.support.relay.relay_cases import BOTH, Cases, connections, move_and_check_survival, proofs
 from tests.lab.support.relay.relay_hosts import IP, TEE, VERSIONS, Network, Node, address, packed, wait
 from tests.lab.support.relay.spread_cases import CLUSTER, Spreading
 
@@ -50,7 +50,6 @@ def addresses(*nodes: Node) -> set[bytes]:
 
 
 def was_restored(node: Node) -> bool:
-    node.commit()
     return any(isinstance(event, Restored) for event in node.events)
 
 
@@ -64,6 +63,7 @@ def chains_come_and_go_with_the_neighbours():
     assert gateways(a) == addresses(c)
     a.commit(*a.state(b))
     assert gateways(a) == addresses(b)
+    a.commit()
     assert not was_restored(a)
     a.child.stop()
     a.start()
@@ -71,6 +71,7 @@ def chains_come_and_go_with_the_neighbours():
     assert gateways(a) == addresses(b), "before the new speaker has a complete state"
     a.commit(*a.state(None), replace=True)
     assert gateways(a) == set()
+    a.commit()
     assert not was_restored(a)
 
 
@@ -84,12 +85,12 @@ def a_changed_chain_is_restored():
         b.nft("\n".join(map(damage.format, chains)))
         b.commit()
         assert {b.event(Restored).version for _ in VERSIONS} == set(VERSIONS)
-        assert survive(net, a, b) == BOTH
+        assert move_and_check_survival(net, a, b) == BOTH
     b.child.stop()
     b.nft("\n".join(f"flush chain {each}" for each in chains))
     b.start()
     b.commit(*b.state(a), replace=True)
-    assert survive(net, a, b) == BOTH
+    assert move_and_check_survival(net, a, b) == BOTH
 
 
 @case
@@ -108,6 +109,7 @@ def a_thousand_neighbours():
         assert all(each.works() for each in opened)
         b.commit(*(each._replace(present=False) for each in (*origins, *hops)))
     assert gateways(b) == addresses(a)
+    b.commit()
     assert not was_restored(b)
 
 

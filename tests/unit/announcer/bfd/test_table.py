@@ -87,7 +87,7 @@ def test_a_session_is_found_by_address_first_and_then_by_its_number():
 def test_what_belongs_to_no_session_changes_nothing(stray):
     routers = Routers()
     given = {"key": NEAR, "state": State.INIT, "yours": routers.numbers[NEAR]} | stray
-    assert routers.hear(given.pop("key"), given.pop("state"), **given) == []
+    assert routers.hear(**given) == []
 
 
 def test_a_packet_from_too_far_away_is_refused_and_told_once():
@@ -238,9 +238,9 @@ def test_a_session_that_waits_says_why_once(config, heard, why):
     routers = Routers({NEAR: SessionConfig(**config)})
     problems = set()
     for second in range(1, 3 * int(PATIENCE_S)):
-        outputs = (
-            routers.hear(heard[0], State.DOWN, yours=0, ttl=heard[1], now=START + second) if heard else []
-        )
+        outputs = []
+        if heard:
+            outputs = routers.hear(heard[0], State.DOWN, yours=0, ttl=heard[1], now=START + second)
         routers.table.handle_timer(START + second)
         problems |= {one.problem for one in reports(outputs + routers.table.take_outputs())} - {""}
         assert problems or second < PATIENCE_S

@@ -50,14 +50,14 @@ def connect(side, data=b""):
     ids=["closed", "bfd", "silence"],
 )
 def test_after_a_connection_ends_at_any_byte_the_next_is_like_a_first(end):
-    def next_connection(side):
+    def connect_and_pump(side):
         now = connect(side, GREETING)
         assert side.session.next_deadline() > now + GATHER_S
         side.pump()
         return side.outputs, side.session.outgoing.advertised
 
     first = started()
-    expected = next_connection(first)
+    expected = connect_and_pump(first)
     assert first.sent.endswith(b"".join(map(end_of_routes, Family)))
     assert Told(dict.fromkeys(ROUTES, True)) in first.outputs
     stream = GREETING + end_of_routes(Family.IPV4) + frame(Kind.ROUTE_REFRESH, b"\0\x01\0\x01")
@@ -66,7 +66,7 @@ def test_after_a_connection_ends_at_any_byte_the_next_is_like_a_first(end):
         connect(side, stream[:length])
         end(side.session)
         assert (side.session.peer, side.session.outgoing.advertised) == (None, {})
-        assert next_connection(side) == expected, length
+        assert connect_and_pump(side) == expected, length
 
 
 def test_nothing_is_read_after_the_message_that_ends_a_connection():
@@ -89,7 +89,7 @@ def test_only_the_next_attempt_is_due_between_two_connections():
     assert session.state is State.ESTABLISHED
 
 
-def rejection(side):
+def reject_next_connection(side):
     """The reason and its class, if the peer closes the next connection at once."""
     side.session.closed("reset", connect(side))
     changed = side.session.take_outputs()[-1]
@@ -112,14 +112,14 @@ def test_a_notification_explains_rejections_until_an_attempt_ends_otherwise(
     connect(side, GREETING + encode_notification(notification))
     session = side.session
     said = side.session.last_error
-    assert rejection(side) == (said, ending)
+    assert reject_next_connection(side) == (said, ending)
     if established:
         session.closed("broken", connect(side, GREETING))
     else:
         now = session.next_deadline()
         session.handle_timer(now)
         session.refused("broken", now)
-    assert rejection(side) == ("", Ending.REFUSED)
+    assert reject_next_connection(side) == ("", Ending.REFUSED)
     assert session.last_error == "broken"
 
 
@@ -134,7 +134,7 @@ def test_a_lost_address_resets_the_backoff_and_explains_no_rejection(source, use
     side.session.handle_timer(now)
     assert side.session.last_error.endswith(use)
     assert side.session.next_deadline() <= now + RETRY_S[0]
-    assert rejection(side) == ("", Ending.REFUSED)
+    assert reject_next_connection(side) == ("", Ending.REFUSED)
 
 
 def test_another_source_address_resets_the_backoff():

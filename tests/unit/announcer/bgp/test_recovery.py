@@ -24,7 +24,7 @@ def started(number=1, restart_s=20, **config):
     return side
 
 
-def rejected_for(side, seconds, began=START, greeting=OPEN):
+def reject_then_accept(side, seconds, began=START, greeting=OPEN):
     """The router closes each connection for so long, and accepts the next. Returns the times of all attempts."""
     session = side.session
     now = began
@@ -43,18 +43,18 @@ def rejected_for(side, seconds, began=START, greeting=OPEN):
 
 @pytest.mark.parametrize("seconds", [3, 12, 20, 50])
 def test_the_session_is_back_within_a_second_of_the_last_rejection(seconds):
-    assert max(rejected_for(started(number), seconds)[-1] for number in range(1, 20)) <= seconds + 1
+    assert max(reject_then_accept(started(number), seconds)[-1] for number in range(1, 20)) <= seconds + 1
 
 
 def test_a_router_that_does_not_know_the_node_is_tried_less_often_after_a_minute():
-    times = rejected_for(started(), QUICK_FOR_S + 600)
+    times = reject_then_accept(started(), QUICK_FOR_S + 600)
     assert sum(each > QUICK_FOR_S for each in times) < 60
 
 
 @pytest.mark.parametrize(("seconds", "reported"), [(5, False), (10, True)])
 def test_rejections_are_an_error_only_if_they_last(seconds, reported):
     side = started()
-    rejected_for(side, seconds)
+    reject_then_accept(side, seconds)
     assert bool(side.session.last_error) == reported
 
 
@@ -64,16 +64,16 @@ def test_rejections_are_an_error_only_if_they_last(seconds, reported):
 )
 def test_a_refused_restart_is_known_until_the_next_session(seconds, restart_s, refused):
     side = started(restart_s=restart_s)
-    rejected_for(side, seconds)
+    reject_then_accept(side, seconds)
     assert side.session.restart_refused == refused
     side.session.closed("closed", START + 100)
-    assert rejected_for(side, 20, START + 101)[-1] <= 21
+    assert reject_then_accept(side, 20, START + 101)[-1] <= 21
     assert not side.session.restart_refused
 
 
 def test_a_keepalive_that_tcp_repeats_after_a_pause_of_4_s_is_in_time():
     side = started(hold_time_s=9)
-    rejected_for(side, 0)
+    reject_then_accept(side, 0)
     # The router sends it after 3 s. The fifth retransmission is the first one after the pause.
     side.session.handle_timer(START + 3 + sum(0.25 * 2**each for each in range(5)))
     assert side.session.state is State.ESTABLISHED
@@ -82,7 +82,7 @@ def test_a_keepalive_that_tcp_repeats_after_a_pause_of_4_s_is_in_time():
 @pytest.mark.parametrize(("hold_s", "limit_s"), [(3, 6), (9, 12), (30, 30), (90, 90)])
 def test_only_a_short_hold_time_has_a_margin(hold_s, limit_s):
     side = started(hold_time_s=hold_s)
-    rejected_for(side, 0)
+    reject_then_accept(side, 0)
     for after, state in ((limit_s - 0.01, State.ESTABLISHED), (limit_s, State.IDLE)):
         side.session.handle_timer(START + after)
         assert side.session.state is state
@@ -91,7 +91,7 @@ def test_only_a_short_hold_time_has_a_margin(hold_s, limit_s):
 def test_the_own_keepalive_after_a_pause_of_4_s_is_in_time_for_bird():
     for number in range(1, 50):
         side = started(number, hold_time_s=9)
-        rejected_for(side, 0)
+        reject_then_accept(side, 0)
         assert side.session.next_deadline() + 4 < START + 9 * 0.75
 
 
@@ -105,11 +105,11 @@ def test_a_router_that_closes_once_and_is_then_down_has_refused_no_restart():
     side = started(restart_s=20)
     side.session.connected(side.own, side.own[Family.IPV4], START)
     side.session.closed("closed", START)
-    rejected_for(side, 0, START + 12)
+    reject_then_accept(side, 0, START + 12)
     assert not side.session.restart_refused
 
 
 def test_a_router_without_graceful_restart_has_refused_no_restart():
     side = started()
-    rejected_for(side, 12, greeting=open_with())
+    reject_then_accept(side, 12, greeting=open_with())
     assert not side.session.restart_refused
