@@ -261,14 +261,11 @@ def test_an_image_is_out_of_date_after_any_change_of_what_it_is_built_from(tmp_p
     bases = {platform: tmp_path / platform.replace("/", "-") for platform in build_image.PLATFORMS}
     for base in bases.values():
         base.touch()
-    seen = {build_image.inputs(FOREIGN, bases)}
 
-    def is_new():
-        digest = build_image.inputs(FOREIGN, bases)
-        new = digest not in seen
-        seen.add(digest)
-        return new
+    def digest():
+        return build_image.inputs(FOREIGN, bases)
 
+    seen = {digest()}
     for name, counts in [
         ("speaker/main.py", True),
         ("speaker/main.py", True),
@@ -277,9 +274,12 @@ def test_an_image_is_out_of_date_after_any_change_of_what_it_is_built_from(tmp_p
         ("notes.txt", False),
     ]:
         (tmp_path / name).write_text(str(len(seen)))
-        assert is_new() == counts, name
+        assert (digest() not in seen) == counts, name
+        seen.add(digest())
     (tmp_path / "speaker/main.py").unlink()
-    assert is_new()
+    assert digest() not in seen
+    seen.add(digest())
     for base in bases.values():
         os.utime(base, (0, 0))
-        assert is_new()
+        assert digest() not in seen
+        seen.add(digest())

@@ -62,7 +62,7 @@ def test_a_url_without_tls_gets_the_variable_for_that():
         Registry.parse("http://nas:5000")
 
 
-def place_of_the_charts(monkeypatch, layout, refused, answer):
+def push_and_locate_charts(monkeypatch, layout, refused, answer):
     def push_chart(package, charts, _):
         if refused in f"{charts}/{package}":
             raise BuildError(answer)
@@ -77,14 +77,14 @@ def place_of_the_charts(monkeypatch, layout, refused, answer):
 
 @pytest.mark.parametrize(("layout", "path"), [("auto", "/charts"), ("nested", "/charts"), ("flat", "")])
 def test_the_charts_stay_nested_where_that_works(monkeypatch, layout, path):
-    assert place_of_the_charts(monkeypatch, layout, "nothing", "") == f"nas:5000/you{path}"
+    assert push_and_locate_charts(monkeypatch, layout, "nothing", "") == f"nas:5000/you{path}"
 
 
 @pytest.mark.parametrize(
     "answer", ["401: Unauthorized", "push access denied", "NAME_INVALID", "status code 404"]
 )
 def test_the_charts_go_beside_the_image_if_the_nested_path_is_refused(monkeypatch, answer):
-    assert place_of_the_charts(monkeypatch, "auto", "/charts", answer) == "nas:5000/you"
+    assert push_and_locate_charts(monkeypatch, "auto", "/charts", answer) == "nas:5000/you"
 
 
 @pytest.mark.parametrize(
@@ -99,7 +99,7 @@ def test_the_charts_go_beside_the_image_if_the_nested_path_is_refused(monkeypatc
 )
 def test_no_other_failure_moves_the_charts(monkeypatch, layout, refused, answer, complaint):
     with pytest.raises(BuildError, match=complaint):
-        place_of_the_charts(monkeypatch, layout, refused, answer)
+        push_and_locate_charts(monkeypatch, layout, refused, answer)
 
 
 def test_an_archive_counts_as_tested_only_with_its_own_digest(tmp_path):

@@ -45,7 +45,7 @@ def made(*others: MemberView) -> tuple[Claims, Told]:
     return claims, told
 
 
-def owner_is(
+def set_owner(
     claims: Claims, owner: str | None, previous: str | None, *, owned_before: bool | None = None
 ) -> None:
     before = previous is not None if owned_before is None else owned_before
@@ -57,14 +57,14 @@ def owner_is(
 
 def test_an_address_that_somebody_owned_is_taken_whatever_answers_unsigned() -> None:
     claims, told = made()
-    owner_is(claims, "n1", None)
+    set_owner(claims, "n1", None)
     assert told.take() == [("own", {VIP}, False)]
-    owner_is(claims, None, "n1")
+    set_owner(claims, None, "n1")
     assert told.take() == [("drop", {VIP})]
-    owner_is(claims, "n1", "n2")
+    set_owner(claims, "n1", "n2")
     assert told.take() == [("own", {VIP}, True)]
-    owner_is(claims, None, "n1")
-    owner_is(claims, "n1", None, owned_before=True)
+    set_owner(claims, None, "n1")
+    set_owner(claims, "n1", None, owned_before=True)
     assert told.take()[1:] == [("own", {VIP}, True)]
 
 
@@ -79,19 +79,19 @@ def test_beside_a_plain_member_an_address_is_taken_whatever_answers_unsigned() -
 
 def test_ours_are_handed_over_to_and_plain_members_get_it_at_once() -> None:
     claims, told = made()
-    owner_is(claims, "n1", None)
-    owner_is(claims, "n2", "n1")
-    owner_is(claims, "n3", "n2")
+    set_owner(claims, "n1", None)
+    set_owner(claims, "n2", "n1")
+    set_owner(claims, "n3", "n2")
     assert told.take()[1:] == [("hand_over", {VIP}, "n2"), ("drop", {VIP})]
 
 
 def test_a_successor_that_is_followed_by_another_gives_way_to_it() -> None:
     claims, told = made()
     claims.member_changed(replace(OURS, name="n4"))
-    owner_is(claims, "n1", None)
-    owner_is(claims, "n2", "n1")
-    owner_is(claims, "n4", "n2")
-    owner_is(claims, "n1", "n4")
+    set_owner(claims, "n1", None)
+    set_owner(claims, "n2", "n1")
+    set_owner(claims, "n4", "n2")
+    set_owner(claims, "n1", "n4")
     assert told.take()[2:] == [
         ("hand_over", {VIP}, "n2"),
         ("hand_over", {VIP}, "n4"),
@@ -145,8 +145,8 @@ def test_members_that_have_lost_a_segment_are_named_with_it() -> None:
 def test_what_was_being_handed_over_when_the_lease_expired_is_handed_over_again() -> None:
     """The new owner may be out of reach of all hosts."""
     claims, told = made()
-    owner_is(claims, "n1", None)
-    owner_is(claims, "n2", "n1")
+    set_owner(claims, "n1", None)
+    set_owner(claims, "n2", "n1")
     claims.record_claim(ClaimChanged(VIP, State.HANDING_OVER, Reason.NOT_OURS, b"n2"), 5.0)
     told.take()
     claims.own_again()
@@ -160,7 +160,7 @@ def test_what_was_being_handed_over_when_the_lease_expired_is_handed_over_again(
 
 def test_after_an_expired_lease_everything_is_wanted_again_and_who_leaves_offers_everything() -> None:
     claims, told = made()
-    owner_is(claims, "n1", None)
+    set_owner(claims, "n1", None)
     told.take()
     claims.own_again()
     assert told.take() == [("own", {VIP}, False)], "nobody has announced it yet: it may be a stranger's"
@@ -172,7 +172,7 @@ def test_after_an_expired_lease_everything_is_wanted_again_and_who_leaves_offers
 
 def test_what_another_announces_is_no_strangers() -> None:
     claims, told = made()
-    owner_is(claims, "n1", None)
+    set_owner(claims, "n1", None)
     told.take()
     claims.record_claim(ClaimChanged(VIP, State.HELD, Reason.OTHER_ASKS, b"n2"), 5.0)
     claims.own_again()
@@ -261,7 +261,7 @@ def test_a_speaker_with_another_secret_is_named_once_and_each_host_each_time() -
 
 def test_who_else_uses_an_announced_address_is_shown_until_that_is_over() -> None:
     claims, _ = made()
-    owner_is(claims, "n1", None)
+    set_owner(claims, "n1", None)
     claims.record_claim(ClaimChanged(VIP, State.ANNOUNCING, Reason.SILENCE, b""), 5.0)
 
     def mac() -> str:
@@ -279,7 +279,7 @@ def test_who_else_uses_an_announced_address_is_shown_until_that_is_over() -> Non
 
 def test_a_conflict_that_is_reported_during_the_last_probes_ends_with_them() -> None:
     claims, _ = made()
-    owner_is(claims, "n1", None)
+    set_owner(claims, "n1", None)
     claims.record_claim(ClaimChanged(VIP, State.ASKING, Reason.WANTED, b""), 5.0)
     claims.record_conflict(STRANGER._replace(who=Who.OTHER_RING))
     assert claims.in_conflict() == [VIP]
@@ -326,19 +326,26 @@ def test_where_members_are_in_the_ring_is_told_once() -> None:
 def test_since_when_a_claim_is_in_its_state() -> None:
     claims, _ = made()
 
-    def since(state: State, reason: Reason, holder: bytes, now: float) -> float:
+    def record(state: State, reason: Reason, holder: bytes, now: float) -> None:
         claims.record_claim(ClaimChanged(VIP, state, reason, holder), now)
+
+    def since() -> float:
         view = claims.view(VIP)
         assert view is not None
         return view.since
 
-    assert since(State.ASKING, Reason.WANTED, b"", 1.0) == 1.0
-    assert since(State.HELD, Reason.OTHER_ASKS, b"n2", 2.0) == 2.0
-    assert since(State.HELD, Reason.HOLDER_ANSWERS, b"n4", 3.0) == 2.0, "held as before, by another"
-    assert since(State.ANNOUNCING, Reason.TOLD_TO, b"", 4.0) == 4.0
+    record(State.ASKING, Reason.WANTED, b"", 1.0)
+    assert since() == 1.0
+    record(State.HELD, Reason.OTHER_ASKS, b"n2", 2.0)
+    assert since() == 2.0
+    record(State.HELD, Reason.HOLDER_ANSWERS, b"n4", 3.0)
+    assert since() == 2.0, "held as before, by another"
+    record(State.ANNOUNCING, Reason.TOLD_TO, b"", 4.0)
+    assert since() == 4.0
     claims.own_again()
     assert claims.view(VIP) is None
-    assert since(State.ANNOUNCING, Reason.SILENCE, b"", 9.0) == 9.0, "its lease was lost in between"
+    record(State.ANNOUNCING, Reason.SILENCE, b"", 9.0)
+    assert since() == 9.0, "its lease was lost in between"
 
 
 def test_a_claim_that_does_not_allow_to_answer() -> None:
@@ -359,29 +366,29 @@ def test_addresses_are_wanted_by_turn_and_another_turn_is_told_by_itself() -> No
     vips = [VIP + number for number in range(4)]
     turns = list(zip(vips, (LAST_TURN, 9, -3, 9), strict=True))
 
-    def taken() -> list[tuple[object, ...]]:
+    def take_calls() -> list[tuple[object, ...]]:
         pairs = list(zip(told.take(), told.turns, strict=True))
         told.turns.clear()
         return [(turn, *call) for call, turn in pairs]
 
     claims.apply_decisions(offered(vips, *turns), vips, lambda _: "n1")
-    assert taken() == [
+    assert take_calls() == [
         (-3, "own", {vips[2]}, False),
         (9, "own", {vips[1], vips[3]}, False),
         (LAST_TURN, "own", {vips[0]}, False),
     ]
     claims.record_claim(ClaimChanged(vips[0], State.ANNOUNCING, Reason.SILENCE, b""), 5.0)
     claims.apply_decisions(offered((), (vips[0], 9), (vips[1], 9), moved=False), vips, lambda _: "n1")
-    assert taken() == [(9, "own", {vips[0]}, True)]
+    assert take_calls() == [(9, "own", {vips[0]}, True)]
     claims.own_again()
-    assert taken() == [
+    assert take_calls() == [
         (-3, "own", {vips[2]}, False),
         (9, "own", {vips[0]}, True),
         (9, "own", {vips[1], vips[3]}, False),
     ]
     more = [*vips, VIP + 4]
     claims.apply_decisions(offered(more, (VIP + 4, LAST_TURN), (vips[3], -9)), more, lambda _: "n1")
-    assert taken() == [(-9, "own", {vips[3]}, False), (LAST_TURN, "own", {VIP + 4}, False)]
+    assert take_calls() == [(-9, "own", {vips[3]}, False), (LAST_TURN, "own", {VIP + 4}, False)]
 
 
 def test_an_address_that_is_being_handed_over_is_not_wanted_again_for_another_turn() -> None:

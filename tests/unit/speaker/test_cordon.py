@@ -47,7 +47,7 @@ def settle(made):
     return made
 
 
-def with_cordons(made, names):
+def set_cordons(made, names):
     made.heed_cordon(True)
     for name in NODES:
         made.set_node(cordoned(node(name)) if name in names else node(name))
@@ -57,7 +57,7 @@ def with_cordons(made, names):
 def layer2(names=(), **options):
     made = decider(endpoints=NODES)
     made.set_service(service("web", str(VIP), **options))
-    return settle(with_cordons(made, names))
+    return settle(set_cordons(made, names))
 
 
 # Layer 2
@@ -70,7 +70,8 @@ def test_a_cordon_moves_the_address_only_with_the_flag(policy):
     assert made.owner(VIP) in set(NODES) - {owner}
     assert made.ranking(VIP).excluded == {owner: Reason.NODE_IN_MAINTENANCE}
     made.heed_cordon(False)
-    assert settle(made).owner(VIP) == owner
+    settle(made)
+    assert made.owner(VIP) == owner
 
 
 @pytest.mark.parametrize("label_first", [True, False])
@@ -86,7 +87,8 @@ def test_a_cordon_sends_nothing_back_to_a_labelled_node(label_first):
     made.set_node(cordoned(labelled(owner, **{MAINTENANCE_LABEL: "true"})))
     for name in set(NODES) - {owner}:
         made.set_node(cordoned(node(name)))
-    assert settle(made).owner(VIP) in set(NODES) - {owner}
+    settle(made)
+    assert made.owner(VIP) in set(NODES) - {owner}
     assert dict(planned_shares(made, [VIP]))[VIP].keys() == set(NODES) - {owner}
 
 
@@ -97,7 +99,8 @@ def test_with_every_node_cordoned_the_address_stays_where_it_was():
 def test_a_cordoned_node_with_the_only_pod_keeps_the_address():
     made = layer2(["n2"], policy="Local")
     made.set_slice(piece("web", "n2"))
-    assert settle(made).owner(VIP) == "n2"
+    settle(made)
+    assert made.owner(VIP) == "n2"
 
 
 @pytest.mark.parametrize(("names", "sharing"), [(["n1"], {"n2", "n3"}), (NODES, set(NODES))])
@@ -106,7 +109,8 @@ def test_a_cordoned_node_gets_no_share_while_another_can(names, sharing):
     web = service("web", str(VIP), policy="Local")
     metadata = msgspec.structs.replace(web.metadata, annotations={"vipring.io/spread": "true"})
     made.set_service(msgspec.structs.replace(web, metadata=metadata))
-    assert dict(planned_shares(settle(made), [VIP]))[VIP].keys() == sharing
+    settle(made)
+    assert dict(planned_shares(made, [VIP]))[VIP].keys() == sharing
 
 
 # A rolling update
@@ -158,34 +162,40 @@ def stage(monkeypatch):
     return Stage()
 
 
-def routes(stage):
-    """This node's routes, after any graceful shutdown."""
+def run_past_graceful_shutdown(stage):
     stage.turn()
     stage.bgp.tick(time.monotonic() + GIVE_WAY_S)
+
+
+def routes(stage):
     (router,) = stage.bgp.routers.values()
     return router.wanted
 
 
 def test_a_cordoned_node_keeps_its_route_as_a_backup(stage):
     for names, route in ((["n1"], BACKUP), (NODES, Route()), (["n1", "n2"], BACKUP), (["n2"], Route())):
-        with_cordons(stage.decider, names)
+        set_cordons(stage.decider, names)
+        run_past_graceful_shutdown(stage)
         assert routes(stage) == {PREFIX: route}, names
 
 
 def test_a_new_address_on_a_cordoned_node_gets_a_backup_route_too(stage):
-    with_cordons(stage.decider, ["n1"]).remove_service("default/web")
+    set_cordons(stage.decider, ["n1"]).remove_service("default/web")
+    run_past_graceful_shutdown(stage)
     assert routes(stage) == {}
     stage.decider.set_service(service("web", str(ROUTED)))
+    run_past_graceful_shutdown(stage)
     assert routes(stage) == {PREFIX: BACKUP}
 
 
 def test_the_label_still_withdraws_the_route_of_a_cordoned_node(stage):
-    with_cordons(stage.decider, ["n1"]).set_node(cordoned(labelled("n1", **{MAINTENANCE_LABEL: "true"})))
+    set_cordons(stage.decider, ["n1"]).set_node(cordoned(labelled("n1", **{MAINTENANCE_LABEL: "true"})))
+    run_past_graceful_shutdown(stage)
     assert routes(stage) == {}
 
 
 def test_plan_status_and_event_know_the_backup_while_the_other_sessions_are_down():
-    made = with_cordons(decider(), ["n1"])
+    made = set_cordons(decider(), ["n1"])
     made.set_config(replace(CONFIG, peers=(ONE,)))
     planned = planned_bgp(settle(made), {NodeSession(name, "198.18.0.1:179") for name in ("n2", "n3")})
     (route,) = planned.routes["n1"]["198.18.0.1"]
@@ -211,7 +221,8 @@ def test_no_cordon_changes_which_nodes_have_a_route():
             for name, label, cordon in zip(NODES, labels, cordons, strict=True):
                 one = labelled(name, **{MAINTENANCE_LABEL: str(label).lower()})
                 made.set_node(cordoned(one) if cordon else one)
-            nodes = frozenset(name for name, why in settle(made).everywhere(ROUTED).items() if why is None)
+            settle(made)
+            nodes = frozenset(name for name, why in made.everywhere(ROUTED).items() if why is None)
             assert nodes - set(made.backups(ROUTED, nodes))
             found.add(nodes)
         assert len(found) == 1, (labels, ends)

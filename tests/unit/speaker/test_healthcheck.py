@@ -42,17 +42,17 @@ def with_new_pod(name=NEW, port=0):
     return made
 
 
-def owner_at(made, now):
+def advance_to(made, now):
     made.tick(now)
     while made.pending:
         made.take(now)
-    return made.owner(VIP)
 
 
 def lagging():
     made = with_new_pod()
     made.warmup.answered(WEB, lags=True)
-    assert owner_at(made, 5.0) == OLD
+    advance_to(made, 5.0)
+    assert made.owner(VIP) == OLD
     return made
 
 
@@ -62,7 +62,10 @@ def test_only_the_node_with_the_new_pod_asks():
 
 def test_the_wait_has_a_limit():
     made = lagging()
-    assert (owner_at(made, LAG_S - 0.1), owner_at(made, LAG_S)) == (OLD, NEW)
+    advance_to(made, LAG_S - 0.1)
+    assert made.owner(VIP) == OLD
+    advance_to(made, LAG_S)
+    assert made.owner(VIP) == NEW
     made.warmup.answered(WEB, lags=True)
     assert not made.warmup.pending_checks()
 
@@ -79,7 +82,8 @@ def test_the_wait_has_a_limit():
 def test_what_ends_the_wait_at_once(event):
     made = lagging()
     event(made)
-    assert (owner_at(made, 5.0), made.warmup.pending_checks()) == (NEW, [])
+    advance_to(made, 5.0)
+    assert (made.owner(VIP), made.warmup.pending_checks()) == (NEW, [])
 
 
 def rolled_out(*, serving=True):
@@ -105,14 +109,23 @@ def terminate(made, *, serving):
 )
 def test_a_rollout_of_one_replica_waits_while_kube_proxy_lags_and_the_old_pod_serves(event):
     made = rolled_out()
-    assert (owner_at(made, 0.1), owner_at(made, 0.5)) == (OLD, OLD)
+    advance_to(made, 0.1)
+    assert made.owner(VIP) == OLD
+    advance_to(made, 0.5)
+    assert made.owner(VIP) == OLD
     event(made)
-    assert (owner_at(made, 0.6), made.warmup.due(0.7)) == (NEW, [])
+    advance_to(made, 0.6)
+    assert (made.owner(VIP), made.warmup.due(0.7)) == (NEW, [])
 
 
 def test_that_wait_has_the_same_limit():
     made = rolled_out()
-    assert (owner_at(made, 0.1), owner_at(made, LAG_S - 0.1), owner_at(made, LAG_S)) == (OLD, OLD, NEW)
+    advance_to(made, 0.1)
+    assert made.owner(VIP) == OLD
+    advance_to(made, LAG_S - 0.1)
+    assert made.owner(VIP) == OLD
+    advance_to(made, LAG_S)
+    assert made.owner(VIP) == NEW
 
 
 @pytest.mark.parametrize(
@@ -133,7 +146,8 @@ def test_kube_proxy_is_asked_in_each_family_of_the_service(cluster_ips, hosts):
 def test_the_end_of_another_pod_does_not():
     made = lagging()
     made.set_slice(piece("web", NEW, OLD))
-    assert owner_at(made, 6.0) == OLD
+    advance_to(made, 6.0)
+    assert made.owner(VIP) == OLD
 
 
 def test_a_second_new_pod_does_not_but_the_death_of_its_node_does():
@@ -141,21 +155,31 @@ def test_a_second_new_pod_does_not_but_the_death_of_its_node_does():
     made.set_slice(piece("web", *NODES))
     made.take(0.0)
     made.warmup.answered(WEB, lags=True)
-    assert owner_at(made, 5.0) != NEW
+    advance_to(made, 5.0)
+    assert made.owner(VIP) != NEW
     made.set_members([NEW, THIRD], "memberDead")
-    assert owner_at(made, 5.0) == NEW
+    advance_to(made, 5.0)
+    assert made.owner(VIP) == NEW
 
 
 async def owners_after_asking(port):
     made = with_new_pod(port=port)
     answered = anyio.Event()
-    checks = HealthChecks(made, lambda call: (call(), answered.set()))
+
+    def deliver_answer(call):
+        call()
+        answered.set()
+
+    checks = HealthChecks(made, deliver_answer)
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(checks.run)
         checks.tick()
         await answered.wait()
         tasks.cancel_scope.cancel()
-    return owner_at(made, 1.9), owner_at(made, 2.0)
+    advance_to(made, 1.9)
+    earlier = made.owner(VIP)
+    advance_to(made, 2.0)
+    return earlier, made.owner(VIP)
 
 
 @pytest.mark.system

@@ -97,18 +97,20 @@ async def test_a_request_waits_for_a_death_and_then_for_the_gateway():
             params = {"after": answers[-1].revision} if answers else {}
             answers.append(msgspec.json.decode(await page.serve(params), type=MemberList))
 
-    async def seen():
-        await run_ready_tasks()
+    def seen():
         return [(set(each.dead), each.gateway) for each in answers]
 
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(follow)
-        assert await seen() == [(set(), False)]
+        await run_ready_tasks()
+        assert seen() == [(set(), False)]
         members.update(DEAD)
         page.heard(MemberDead(DEAD, "n1"))
-        assert ((await seen())[1:], probed[0]) == ([({"n2"}, False)], DEAD)
+        await run_ready_tasks()
+        assert (seen()[1:], probed[0]) == ([({"n2"}, False)], DEAD)
         page.probed(link_proven=True)
-        assert (await seen())[2:] == [({"n2"}, True)]
+        await run_ready_tasks()
+        assert seen()[2:] == [({"n2"}, True)]
         tasks.cancel_scope.cancel()
 
 

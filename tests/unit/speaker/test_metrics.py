@@ -96,21 +96,24 @@ def test_a_conflict_has_a_series_while_it_lasts():
 def test_one_speaker_names_an_unannounced_service_and_none_a_healthy_one():
     speakers = [speaker(name) for name in NODES]
 
-    def after(now, *changes):
+    def apply_at(now, *changes):
         for made, events in speakers:
             for change in changes:
                 change(made.decider)
             settle(made, events, now)
-        return [each for made, _ in speakers for each in series(made, "vipring_service_unannounced")]
 
-    def ready(decider):
+    def unannounced():
+        return [labels for made, _ in speakers for labels in series(made, "vipring_service_unannounced")]
+
+    def make_ready(decider):
         decider.set_slice(piece("web", "n1"))
 
-    assert after(0.0, lambda decider: decider.set_service(service("web", str(VIP))), ready) == []
-    assert after(1.0, lambda decider: decider.set_slice(piece("web", "n1", ready=False))) == [
-        {"service": "default/web", "ip": str(VIP), "reason": "noReadyEndpoint"}
-    ]
-    assert after(2.0, ready) == []
+    apply_at(0.0, lambda decider: decider.set_service(service("web", str(VIP))), make_ready)
+    assert unannounced() == []
+    apply_at(1.0, lambda decider: decider.set_slice(piece("web", "n1", ready=False)))
+    assert unannounced() == [{"service": "default/web", "ip": str(VIP), "reason": "noReadyEndpoint"}]
+    apply_at(2.0, make_ready)
+    assert unannounced() == []
 
 
 def test_services_without_pods_are_limited_and_hide_no_other_cause():

@@ -44,21 +44,21 @@ def test_announced_is_what_the_responder_reported() -> None:
 def test_the_status_of_a_claim() -> None:
     made = state()
 
-    def told(claim: State, reason: Reason, at: float, holder: bytes = b"", mac: bytes = b"") -> VipStatus:
+    def record(claim: State, reason: Reason, at: float, holder: bytes = b"", mac: bytes = b"") -> None:
         layer2(made).claims.record_claim(ClaimChanged(VIP, claim, reason, holder, mac), at)
         layer2(made).announced.withdraw_if_silent(VIP)
+
+    def shown() -> VipStatus:
         return vip_status(VIP, made.decider, [layer2(made).status(VIP, made.wall)], made.wall)
 
-    told(State.ASKING, Reason.WANTED, 2.0)
-    assert told(State.ASKING, Reason.LINK_NOT_PROVEN, 3.0).claim == ClaimStatus(
-        "asking", "linkNotProven", since="wall-2"
-    )
-    assert told(State.HELD, Reason.HOLDER_ANSWERS, 4.0, b"n2").claim == ClaimStatus(
-        "held", "holderAnswers", "n2", "wall-4"
-    )
+    record(State.ASKING, Reason.WANTED, 2.0)
+    record(State.ASKING, Reason.LINK_NOT_PROVEN, 3.0)
+    assert shown().claim == ClaimStatus("asking", "linkNotProven", since="wall-2")
+    record(State.HELD, Reason.HOLDER_ANSWERS, 4.0, b"n2")
+    assert shown().claim == ClaimStatus("held", "holderAnswers", "n2", "wall-4")
     mac = bytes.fromhex("0200000000aa")
-    conflicted = told(State.CONFLICTED, Reason.STRANGER_ANSWERS, 5.0, mac=mac)
-    assert conflicted.claim == ClaimStatus(
+    record(State.CONFLICTED, Reason.STRANGER_ANSWERS, 5.0, mac=mac)
+    assert shown().claim == ClaimStatus(
         "conflicted", "strangerAnswers", since="wall-5", mac="02:00:00:00:00:aa"
     )
 
@@ -78,10 +78,10 @@ def test_no_node_announces_what_its_claim_does_not_allow(claim: State) -> None:
         return layer2(made).announced.withdraw_if_silent(VIP)
 
     move(State.ANNOUNCING)
-    assert [type(notice) for notice in layer2(made).announced.add_interface(VIP, "eth0")] == [
-        ServiceAnnounced
-    ]
-    assert [type(notice) for notice in move(claim)] == ([] if allowed else [ServiceWithdrawn])
+    notices = layer2(made).announced.add_interface(VIP, "eth0")
+    assert [type(notice) for notice in notices] == [ServiceAnnounced]
+    notices = move(claim)
+    assert [type(notice) for notice in notices] == ([] if allowed else [ServiceWithdrawn])
     assert layer2(made).announced.add_interface(VIP, "eth1") == []
     shown = vip_status(VIP, made.decider, [layer2(made).status(VIP, made.wall)], made.wall)
     assert (shown.owner, shown.announcing) == ("n1", allowed)
@@ -154,19 +154,25 @@ def test_what_a_node_has_lost() -> None:
     one, two, everything = (IPv4Network(each) for each in ("198.18.0.0/16", "198.19.0.0/16", "0.0.0.0/0"))
     facts = ResponderFacts(pid=1, interfaces=("eth0", "eth1"))
 
-    def lost(**links: tuple[IPv4Network, ...]) -> set[IPv4Network]:
+    def set_lost_links(**links: tuple[IPv4Network, ...]) -> None:
         facts.lost_links = dict(links)
+
+    def lost() -> set[IPv4Network]:
         return set(facts.lost(lambda prefixes: one in prefixes))
 
+    set_lost_links()
     assert lost() == set()
-    assert lost(eth0=(one,)) == {one}
-    assert lost(eth1=(two,)) == set(), "no address belongs there"
-    assert lost(eth0=(one,), eth1=(two,)) == {one, everything}, (
-        "no link is left for those that belong to both"
-    )
+    set_lost_links(eth0=(one,))
+    assert lost() == {one}
+    set_lost_links(eth1=(two,))
+    assert lost() == set(), "no address belongs there"
+    set_lost_links(eth0=(one,), eth1=(two,))
+    assert lost() == {one, everything}, "no link is left for those that belong to both"
     facts.interfaces = ("eth1",)
-    assert lost(eth0=(one,)) == {one}
-    assert lost(eth1=()) == {everything}
+    set_lost_links(eth0=(one,))
+    assert lost() == {one}
+    set_lost_links(eth1=())
+    assert lost() == {everything}
 
 
 def test_health_follows_the_decision_loop() -> None:

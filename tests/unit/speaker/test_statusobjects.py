@@ -22,21 +22,22 @@ async def test_a_batch_follows_each_change_and_none_comes_without_one(monkeypatc
     writer = StatusWriter(None, made, lambda _: (), namespace="system", rng=random.Random(1))
     (address,) = made.decider.owned()
 
-    async def batch():
+    async def run_and_take_batch():
         wanted.clear()
         await run_ready_tasks()
         return [each.status for each in wanted]
 
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(writer.run, came)
-        (valid,) = await batch()
-        assert await batch() == []
+        (valid,) = await run_and_take_batch()
+        assert await run_and_take_batch() == []
         layer2(made).announced.add_interface(address, "eth0")
-        assert (await batch())[1].node == "n1"
+        assert (await run_and_take_batch())[1].node == "n1"
         layer2(made).announced.remove_address(address)
-        assert await batch() == [valid]
+        assert await run_and_take_batch() == [valid]
         made.take_config(Refusal("overlap"))
-        assert [each.result for each in await batch()] == ["Invalid"]
+        batch = await run_and_take_batch()
+        assert [status.result for status in batch] == ["Invalid"]
         tasks.cancel_scope.cancel()
 
 

@@ -67,7 +67,8 @@ def test_the_forecast_has_a_long_outage_only_for_the_single_replica():
     found = document("forecast")
     assert (found["warnings"], found["left_out"]) == ([], []), RENEW
     outages = {each["name"]: each["today"]["outage"] for each in found["rows"]}
-    assert outages.pop("wiki.test") == "7m"
+    wiki_outage = outages.pop("wiki.test")
+    assert wiki_outage == "7m"
     assert len(outages) == 6
     assert set(outages.values()) <= {"2s", "10s"}
     assert "kubectl scale deployment/wiki" in found["steps"][0]["command"]

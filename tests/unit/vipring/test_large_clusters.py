@@ -87,7 +87,7 @@ def test_a_dead_node_is_listed_before_those_in_maintenance():
 
 
 def test_the_checks_do_not_read_all_answers_again_for_each_node_that_has_left(monkeypatch):
-    def passes(count):
+    def count_passes(count):
         known = snapshot(100, dead=NODES[-count:])
         known = says(
             known, *NODES, ring=lambda ring: replace(ring, members=each_of(state="left")(ring.members))
@@ -104,7 +104,7 @@ def test_the_checks_do_not_read_all_answers_again_for_each_node_that_has_left(mo
         return heard(snapshot)
 
     monkeypatch.setattr(Snapshot, "heard", count_call)
-    assert passes(25) == passes(1)
+    assert count_passes(25) == count_passes(1)
 
 
 @pytest.mark.system

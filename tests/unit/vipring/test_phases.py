@@ -147,7 +147,8 @@ def test_status_and_explain_say_the_same(phase: Phase, tmp_path: Path) -> None:
         assert claim is None
     else:
         assert claim is not None
-        assert claim.pop("since").endswith("Z")
+        since = claim.pop("since")
+        assert since.endswith("Z")
         assert claim == {
             "state": word(phase.state),
             "reason": word(phase.reason),

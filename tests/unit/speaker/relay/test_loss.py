@@ -68,7 +68,8 @@ def test_late_and_reordered_replies_are_no_loss():
     for probe in *late, late[0]:
         network.probes.receive_reply(probe, network.now)
     network.lost.clear()
-    assert fail(network.run(1), RELAY_PROBES).run(0.3).states() == {State.ALIVE}
+    fail(network.run(1), RELAY_PROBES).run(0.3)
+    assert network.states() == {State.ALIVE}
 
 
 def test_a_starting_speaker_waits_for_the_relay_probe_of_a_lossy_neighbour():
@@ -81,7 +82,8 @@ def test_a_starting_speaker_waits_for_the_relay_probe_of_a_lossy_neighbour():
 def test_a_member_that_fails_relay_probes_gets_one_grace_period():
     network = fail(Network().run(1), RELAY_PROBES)
     network.until_state(State.ALIVE)
-    assert network.until(lambda: not network.results.awaited) == pytest.approx(GRACE_S, abs=0.5)
+    waited_s = network.until(lambda: not network.results.awaited)
+    assert waited_s == pytest.approx(GRACE_S, abs=0.5)
     assert not network.run(STEADY_S).results.awaited
 
 

@@ -11,7 +11,7 @@ from speaker.status import RelayStatus
 ORDER = 1, bytes([198, 18, 0, 3]), 0
 
 
-def summaries(counts, now):
+def tick_and_take_summaries(counts, now):
     counts.handle_timer(now)
     return counts.take_outputs()
 
@@ -28,7 +28,7 @@ def test_a_connection_counts_although_its_client_never_answered(target, reset):
     counts.expect(ORDER, "n3", target, 0.0)
     counts.receive(ConnectionsReset(*ORDER, 0, unanswered=25), 1.0)
     counts.receive(ConnectionsReset(*ORDER, reset), 2.0)
-    (summary,) = summaries(counts, 20.0)
+    (summary,) = tick_and_take_summaries(counts, 20.0)
     assert summary.first_at == 1.0
     expected = {"member": "n3", **dict.fromkeys(ResetKind, 0), target: 25 + reset, "unanswered": 25}
     assert resets_line(summary).fields == expected
@@ -40,9 +40,9 @@ def test_one_summary_spans_a_long_grace_period():
     counts.begin("n3", 0.0)
     counts.expect(ORDER, "n3", ResetKind.API_SERVER, 0.0)
     counts.receive(ConnectionsReset(*ORDER, 2), 0.5)
-    assert summaries(counts, 30.0) == []
+    assert tick_and_take_summaries(counts, 30.0) == []
     counts.withhold("n3", Withheld.NO_MAJORITY)
-    (summary,) = summaries(counts, counts.next_deadline())
+    (summary,) = tick_and_take_summaries(counts, counts.next_deadline())
     assert (summary.counts[ResetKind.API_SERVER], summary.withheld) == (2, {Withheld.NO_MAJORITY})
 
 

@@ -244,16 +244,16 @@ def test_a_hung_speaker_resets_nothing_even_where_ping_is_blocked(cluster):
 
 
 def test_after_a_wrong_verdict_the_api_server_gets_the_grace_period_for_ten_minutes(cluster):
-    def delay_s():
+    def cut_and_measure_delay_s():
         began = cluster.now
         cut(cluster, "n3", 8)
         return min(each for each in after(cluster, began, to_api=True) if each > 0)
 
-    assert delay_s() < 1
+    assert cut_and_measure_delay_s() < 1
     cluster.wait(resets.DISTRUST_S - 20)
-    assert delay_s() > GRACE_S
+    assert cut_and_measure_delay_s() > GRACE_S
     cluster.wait(resets.DISTRUST_S)
-    assert delay_s() < 1
+    assert cut_and_measure_delay_s() < 1
 
 
 def test_a_reboot_is_no_wrong_verdict_and_outdates_the_published_addresses(cluster):

@@ -156,9 +156,13 @@ def test_nothing_is_relayed_before_a_proof_is_answered():
 def test_a_few_lost_proofs_change_nothing():
     cluster = cluster_with()
     losses = iter([True] * (pathproofs.MISSES - 1))
-    cluster.lost = lambda sender, probe: (
-        sender == "n1" and filtered_by("n2")(sender, probe) and next(losses, False)
-    )
+
+    def lose_the_first_proofs(sender, probe):
+        if sender == "n1" and filtered_by("n2")(sender, probe):
+            return next(losses, False)
+        return False
+
+    cluster.lost = lose_the_first_proofs
     before = commits(cluster)
     cluster.run(2 * STEADY_S)
     assert next(losses, None) is None

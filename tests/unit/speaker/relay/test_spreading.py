@@ -152,20 +152,25 @@ def test_addresses_share_a_map_and_one_beyond_the_limit_waits_for_its_turn(monke
     cluster = started(4, simulated=["n1"])
     machine = cluster["n1"]
 
-    def numbers(*changes):
+    def move_pods(*changes):
         for number, nodes in changes:
             cluster.set_service(f"s{number}", VIP + number, on=nodes, policy="Local", spread=bool(nodes))
             cluster.run(0.1)
+
+    def map_numbers():
         return [entry(machine, VIP + number).number for number in range(4)]
 
-    assert numbers((0, ["n2"]), (1, ["n2"]), (2, ["n3"]), (3, ["n4"])) == [1, 1, 2, 0]
+    move_pods((0, ["n2"]), (1, ["n2"]), (2, ["n3"]), (3, ["n4"]))
+    assert map_numbers() == [1, 1, 2, 0]
     waiting = status.of_address(machine.core, VIP + 3)
     assert not waiting.shares
     assert "maps" in waiting.not_spread
     assert entry(machine, VIP + 3).without_endpoint
-    assert numbers((2, ["n2", "n3"])) == [1, 1, 2, 0], "a change of Pods keeps the place"
+    move_pods((2, ["n2", "n3"]))
+    assert map_numbers() == [1, 1, 2, 0], "a change of Pods keeps the place"
     assert set(targets(machine, VIP + 2)) == {"n2", "n3"}
-    assert numbers((2, [])) == [1, 1, 0, 2], "a map that only lingers gives way"
+    move_pods((2, []))
+    assert map_numbers() == [1, 1, 0, 2], "a map that only lingers gives way"
     assert set(targets(machine, VIP + 3)) == {"n4"}
 
 

@@ -57,7 +57,7 @@ def time_out(client):
     assert client.settled == now
 
 
-def ended(client):
+def wait_for_end(client):
     while not client.answers.ended:
         client._take(1)
     return client.answers.ended[0]
@@ -80,7 +80,7 @@ def test_a_late_end_changes_only_what_a_patient_client_got(reply, outcome):
             # To close with an unread request sends a reset.
             connection.recv(4096, 0 if reply else socket.MSG_PEEK)
             connection.sendall(reply)
-        assert ended(client).outcome == outcome
+        assert wait_for_end(client).outcome == outcome
     assert client.answers.ended[0].seconds >= 30
     assert (client.answers.answered, client.answers.reasons) == ({}, {0: "timeout"})
     assert (client.failure.code, client.response) == ("timeout", None)
@@ -90,7 +90,7 @@ def test_a_late_handshake_ends_no_gap_and_deletes_no_neighbour_entry():
     with asking(site=None) as (_, client):
         client._neighbour = Mock()
         time_out(client)
-        assert ended(client).outcome == "answer"
+        assert wait_for_end(client).outcome == "answer"
     assert (client.answers.answered, client._neighbour.mock_calls) == ({}, [])
 
 
@@ -164,13 +164,13 @@ async def test_a_drill_outlasts_a_hang_and_reports_its_504(monkeypatch):
         if line.startswith("waiting for unanswered requests"):
             released.set()
 
-    async def recovery(*arguments):
+    async def recover_twice(*arguments):
         # After this, no request from before the fault is on its way to the server.
         await watch.recovery(*arguments)
         hangs.release()
         return await watch.recovery(*arguments)
 
-    monkeypatch.setattr(run, "recovery", recovery)
+    monkeypatch.setattr(run, "recovery", recover_twice)
     monkeypatch.setattr(run, "_crashed", AsyncMock(return_value=None))
     monkeypatch.setattr(run, "_logged", AsyncMock(return_value=(None, None, ())))
     for module in (run, watch):

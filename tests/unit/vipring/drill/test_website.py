@@ -95,8 +95,8 @@ def serving(reply, tls=None, address="127.0.0.1"):
         thread.join()
 
 
-def outcome(site, port, address="127.0.0.1"):
-    """The response to one request, or the code of its failure."""
+def send_request(site, port, address="127.0.0.1"):
+    """Returns the response, or the code of its failure."""
     client = Client(address, DrillPort(port, "TCP", website=site), rate=10, forget=False, timeout_s=10)
     client._ask(0, time.monotonic())
     while client._open:
@@ -131,14 +131,14 @@ def head(status, *headers):
 )
 def test_what_counts_as_an_answer(reply, expected):
     with serving(reply) as (port, _):
-        assert outcome(website("http://shop.test"), port) == expected
+        assert send_request(website("http://shop.test"), port) == expected
 
 
 @pytest.mark.system
 @pytest.mark.parametrize("address", ["127.0.0.1", "::1"])
 def test_the_request_goes_to_the_address_and_names_the_host(address):
     with serving(OK, address=address) as (port, requests):
-        assert outcome(website(f"http://shop.test:{port}/cart?a=1"), port, address) == Response(200)
+        assert send_request(website(f"http://shop.test:{port}/cart?a=1"), port, address) == Response(200)
     assert requests[0].startswith(f"GET /cart?a=1 HTTP/1.1\r\nHost: shop.test:{port}\r\n".encode())
 
 
@@ -161,7 +161,7 @@ def test_https_names_the_host_and_verifies_it(tmp_path, host, trust, expected):
     tls.sni_callback = lambda _socket, name, _context: names.append(name)
     flags = {"cacert": {"cacert": tmp_path / "ca"}, "insecure": {"insecure": True}, "system": {}}[trust]
     with serving(head(200) + bytes(50_000), tls) as (port, _):
-        assert outcome(website(f"https://{host}", **flags), port) == expected
+        assert send_request(website(f"https://{host}", **flags), port) == expected
     assert names == [host]
 
 
@@ -170,10 +170,10 @@ def test_cacert_may_be_an_intermediate_ca_on_every_python(tmp_path):
     intermediate = issue("intermediate", issue("root"))
     (tmp_path / "ca").write_bytes(intermediate.pem)
     with serving(head(200), issue("shop", intermediate, ca=False).server_context()) as (port, _):
-        assert outcome(website("https://127.0.0.1", cacert=tmp_path / "ca"), port) == Response(200)
+        assert send_request(website("https://127.0.0.1", cacert=tmp_path / "ca"), port) == Response(200)
 
 
 @pytest.mark.system
 def test_https_to_a_port_without_tls_fails():
     with serving(head(400)) as (port, _):
-        assert outcome(website("https://shop.test"), port) == "TLS"
+        assert send_request(website("https://shop.test"), port) == "TLS"

@@ -121,8 +121,10 @@ def test_a_route_that_cannot_be_followed_gets_a_warning_and_keeps_the_exit_statu
         True,
         True,
     )
-    assert saved(world.run(SHOP, "n1"), "--max-outage=90s").exit_code == 1
-    assert saved(world.run(SHOP, service={"type": "ExternalName"}), "--max-outage=1h").exit_code == 2
+    world.run(SHOP, "n1")
+    assert saved(world, "--max-outage=90s").exit_code == 1
+    world.run(SHOP, service={"type": "ExternalName"})
+    assert saved(world, "--max-outage=1h").exit_code == 2
 
 
 @pytest.fixture

@@ -16,7 +16,7 @@ from vipring.migrate.steps import Move
 CRITICAL = {"scopeName": "PriorityClass", "operator": "In", "values": ["system-node-critical"]}
 
 
-def refusals(paper, kind, **spec):
+def add_and_check(paper, kind, **spec):
     paper.add(kind, "tight", spec=spec)
     move = paper.forward()
     admission.check_resources(move, paper.objects, of_chart=False)
@@ -49,7 +49,9 @@ def test_an_init_container_counts_beside_earlier_sidecars_only():
     ],
 )
 def test_limit_ranges(rule, remedies):
-    assert refusals(Paper(Installation()), "LimitRange", limits=[{"type": "Container"} | rule]) == remedies
+    assert (
+        add_and_check(Paper(Installation()), "LimitRange", limits=[{"type": "Container"} | rule]) == remedies
+    )
 
 
 @pytest.mark.parametrize(
@@ -65,7 +67,7 @@ def test_limit_ranges(rule, remedies):
     ],
 )
 def test_quotas(hard, scope, remedies):
-    assert refusals(Paper(Installation()), "ResourceQuota", hard=hard, **scope) == remedies
+    assert add_and_check(Paper(Installation()), "ResourceQuota", hard=hard, **scope) == remedies
 
 
 def test_a_quota_counts_other_running_pods_and_no_node_without_a_speaker():
@@ -75,7 +77,7 @@ def test_a_quota_counts_other_running_pods_and_no_node_without_a_speaker():
     paper.objects |= stored(
         [thing("Node", "", "gpu", spec={"taints": [{"key": "gpu", "effect": "NoSchedule"}]})]
     )
-    assert refusals(paper, "ResourceQuota", hard={"pods": "5"}) == ["raise it to 6"]
+    assert add_and_check(paper, "ResourceQuota", hard={"pods": "5"}) == ["raise it to 6"]
 
 
 def test_frr_k8s_frees_its_share_with_each_speaker_but_after_the_controller():
@@ -83,7 +85,7 @@ def test_frr_k8s_frees_its_share_with_each_speaker_but_after_the_controller():
     for ref, pod in of_kind(paper.objects, "Pod").items():
         if "frr-k8s-daemon" in ref.name:
             pod["spec"]["containers"][0]["resources"] = {"requests": {"cpu": "100m"}}
-    assert refusals(paper, "ResourceQuota", hard={"cpu": "300m"}) == ["raise it to 340m"]
+    assert add_and_check(paper, "ResourceQuota", hard={"cpu": "300m"}) == ["raise it to 340m"]
 
 
 def migrated():
@@ -92,7 +94,7 @@ def migrated():
 
 
 def test_a_finished_migration_needs_no_room():
-    assert not refusals(migrated(), "ResourceQuota", hard={"pods": "0"})
+    assert not add_and_check(migrated(), "ResourceQuota", hard={"pods": "0"})
 
 
 def test_helm_replaces_no_pod_for_another_spelling_or_under_on_delete():

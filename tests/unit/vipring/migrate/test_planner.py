@@ -21,7 +21,7 @@ everywhere = pytest.mark.parametrize("start", ALL, ids=str)
 SPACE = "metallb-system"
 
 
-def moved(paper, image=None):
+def move_forward(paper, image=None):
     move = paper.forward(image)
     assert not move.refusals
     return paper.take(move.actions)
@@ -40,7 +40,7 @@ def grants(paper):
 
 @everywhere
 def test_only_vipring_is_left(start):
-    paper = moved(Paper(start), "mirror/vipring:1")
+    paper = move_forward(Paper(start), "mirror/vipring:1")
     assert paper.images() == ["mirror/vipring:1"] * 4
     assert not of_kind(paper.objects, WEBHOOKS, "Service", "FRRConfiguration")
     assert {
@@ -63,7 +63,7 @@ def test_only_vipring_is_left(start):
 def test_the_speakers_start_in_the_same_ring_with_the_same_owners(start, tmp_path):
     paper = Paper(start)
     labels = paper.speaker.env["METALLB_ML_LABELS"]["value"]
-    speaker = moved(paper).speaker
+    speaker = move_forward(paper).speaker
     (tmp_path / "secretkey").write_text("secret")
     env = {
         name: each.get("value", "198.18.0.1").replace("/etc/ml_secret_key", str(tmp_path))
@@ -80,7 +80,7 @@ def test_the_speakers_start_in_the_same_ring_with_the_same_owners(start, tmp_pat
 def test_there_and_back_each_program_has_its_rights_while_it_runs(start):
     paper = Paper(start)
     needed = {start.image(part).partition(":")[0]: grants(paper) for part in ("speaker", "controller")}
-    needed["registry.invalid/vipring"] = grants(moved(Paper(start)))
+    needed["registry.invalid/vipring"] = grants(move_forward(Paper(start)))
     for way in (paper.forward, paper.back):
         for action in way().actions:
             for image in set(paper.take([action]).images()):
@@ -95,7 +95,7 @@ def test_after_any_action_a_move_can_go_on_or_turn_round(start):
     end = Paper(start).take(there)
     both = there + end.back().actions
     for taken in range(1, len(both)):
-        paper = moved(Paper(start).take(both[:taken]))
+        paper = move_forward(Paper(start).take(both[:taken]))
         assert paper.lasting() == end.lasting(), taken
         assert not of_kind(paper.objects, "FRRConfiguration")
         paper = Paper(start).take(both[:taken])
@@ -104,7 +104,9 @@ def test_after_any_action_a_move_can_go_on_or_turn_round(start):
 
 def test_kubernetes_replaces_no_speaker_by_itself_and_never_runs_both_controllers():
     paper = Paper(Installation())
-    for move in (paper.forward(), moved(paper).back()):
+    forward = paper.forward()
+    move_forward(paper)
+    for move in (forward, paper.back()):
         specs = {each.tree["kind"]: each.tree.get("spec") for each in move.actions if isinstance(each, Put)}
         assert specs["DaemonSet"]["updateStrategy"] == {"type": "OnDelete"}
         assert specs["Deployment"]["strategy"] == {"type": "Recreate"}
@@ -112,7 +114,7 @@ def test_kubernetes_replaces_no_speaker_by_itself_and_never_runs_both_controller
 
 @pytest.mark.parametrize(("flag", "strategy"), [("true", "RollingUpdate"), ("false", "Recreate")])
 def test_an_upgrade_waits_for_a_node_that_is_down_only_without_the_lease(flag, strategy):
-    paper = moved(Paper(Installation()))
+    paper = move_forward(Paper(Installation()))
     assert paper.controller.tree["spec"]["strategy"]["type"] == "RollingUpdate"
     # As 0.2.0 left it.
     paper.controller.tree["spec"]["strategy"] = {"type": "Recreate"}
@@ -128,7 +130,7 @@ def test_an_upgrade_waits_for_a_node_that_is_down_only_without_the_lease(flag, s
 
 @everywhere
 def test_the_pods_get_startup_probes_and_the_speaker_a_seccomp_profile(start):
-    paper = moved(Paper(start))
+    paper = move_forward(Paper(start))
     for each in (paper.speaker, paper.controller):
         assert each.container["startupProbe"]["httpGet"] == {"path": "/healthz", "port": "monitoring"}
     assert paper.speaker.container["securityContext"]["seccompProfile"] == {"type": "RuntimeDefault"}
@@ -137,7 +139,7 @@ def test_the_pods_get_startup_probes_and_the_speaker_a_seccomp_profile(start):
 def test_the_users_seccomp_profile_stays():
     paper = Paper(Installation())
     paper.speaker.pod["securityContext"] = {"seccompProfile": {"type": "Unconfined"}}
-    assert "RuntimeDefault" not in str(moved(paper).speaker)
+    assert "RuntimeDefault" not in str(move_forward(paper).speaker)
 
 
 def test_the_users_changes_stay():
@@ -159,7 +161,7 @@ def test_the_users_changes_stay():
     paper.controller.pod["affinity"] = {"nodeAffinity": {"mine": 1}}
     paper.add("RoleBinding", "mine", subjects=[{"name": "speaker"}])
     notes = "\n".join(paper.forward().notes)
-    speaker = moved(paper).speaker
+    speaker = move_forward(paper).speaker
     assert own.items() <= speaker.pod.items()
     assert speaker.pod["containers"][1:] == [sidecar]
     assert [each["name"] for each in speaker.pod["volumes"]] == [
@@ -185,11 +187,11 @@ def test_a_ring_that_was_off_stays_off():
     paper = Paper(Installation())
     paper.speaker.container["env"] = [each for name, each in paper.speaker.env.items() if "_ML_" not in name]
     assert not any(each.ring for each in paper.forward().actions if isinstance(each, Ready))
-    assert not [name for name in moved(paper).speaker.env if "_ML_" in name]
+    assert not [name for name in move_forward(paper).speaker.env if "_ML_" in name]
 
 
 def test_another_image_replaces_vipring_and_the_way_back_stays():
-    paper = moved(moved(Paper(Installation()), "v:1"), "v:2")
+    paper = move_forward(move_forward(Paper(Installation()), "v:1"), "v:2")
     assert paper.images() == ["v:2"] * 4
     assert paper.speaker.flags["ignore-exclude-lb"] == "false"
     paper.add("BFDProfile", "fast")
@@ -214,7 +216,7 @@ def test_frr_k8s_stops_announcing_node_by_node(shared):
         gone = [each.ref for each in steps[f"Replace the speaker on {node}"] if isinstance(each, Delete)]
         assert gone[1].name == f"metallb-{node}"
         assert [paper.objects[ref]["spec"]["nodeName"] for ref in gone[2:]] == [node] * (not shared)
-    assert (Ref("DaemonSet", SPACE, "frr-k8s-daemon") in moved(paper).objects) == shared
+    assert (Ref("DaemonSet", SPACE, "frr-k8s-daemon") in move_forward(paper).objects) == shared
 
 
 @pytest.mark.parametrize(
@@ -232,7 +234,7 @@ def test_peers_keep_their_families(minor, mode, pool, peer, both):
     ref = Ref("BGPPeer", SPACE, "router")
     paper.add("IPAddressPool", "second", spec={"addresses": [pool]})
     paper.objects[ref]["spec"] |= peer
-    assert moved(paper).objects[ref]["spec"].get("dualStackAddressFamily", False) == both
+    assert move_forward(paper).objects[ref]["spec"].get("dualStackAddressFamily", False) == both
 
 
 @pytest.mark.parametrize(
@@ -323,14 +325,16 @@ def test_old_kubernetes_and_lost_addresses():
 def test_metrics_stay_off_and_other_settings_of_0_16_2_stay_too():
     paper = Paper(Installation(16, flags=("--port=0", "--gratuitous-arp-interval=30")))
     assert any("metrics stay off, but port 7472" in note for note in paper.forward().notes)
-    speaker = moved(paper).speaker
+    speaker = move_forward(paper).speaker
     assert (speaker.port, speaker.flags["plain-metrics"], speaker.secure_port) == (7472, "false", 0)
     assert "VIPRING_SECURE_METRICS_PORT" not in speaker.env
     assert speaker.flags["gratuitous-arp-interval"] == "30"
 
 
 def test_metrics_behind_the_charts_proxy_leave_loopback():
-    assert "host" not in moved(Paper(Installation(14, True, flags=("--host=localhost",)))).speaker.flags
+    assert (
+        "host" not in move_forward(Paper(Installation(14, True, flags=("--host=localhost",)))).speaker.flags
+    )
 
 
 def test_a_taint_that_came_after_the_speaker_is_tolerated_or_its_node_skipped():
@@ -347,7 +351,7 @@ def test_a_taint_that_came_after_the_speaker_is_tolerated_or_its_node_skipped():
 
 
 def test_a_controller_on_a_dead_node_would_keep_the_next_from_starting():
-    paper = moved(Paper(Installation()))
+    paper = move_forward(Paper(Installation()))
     (pod,) = paper.controller.pods(paper.objects).values()
     pod["spec"]["nodeName"] = "n2"
     paper.objects[Ref("Node", "", "n2")]["status"] = {}
@@ -389,7 +393,7 @@ def test_a_second_run_begins_with_the_broken_speaker_under_the_users_own_on_dele
     paper.objects[new_pod]["status"] = {}
     titles = [title for title, _ in paper.forward().steps if "speaker on" in title]
     assert titles == [f"Replace the speaker on {node}" for node in NODES]
-    assert not moved(paper).forward().steps
+    assert not move_forward(paper).forward().steps
 
 
 @pytest.mark.parametrize("left", [2, 0])
@@ -437,17 +441,17 @@ def test_an_upgrade_spares_an_frr_k8s_that_the_user_has_installed_since():
     paper = Paper(Installation(mode="frr-k8s"))
     ref = Ref("DaemonSet", SPACE, "frr-k8s-daemon")
     daemon = paper.objects[ref]
-    moved(paper)
+    move_forward(paper)
     paper.objects[ref] = daemon
     paper.add("FRRConfiguration", "mine")
-    assert ref in moved(paper, "v:2").objects
+    assert ref in move_forward(paper, "v:2").objects
 
 
 @everywhere
 def test_speakers_keep_the_local_pref_of_their_mode_also_over_an_upgrade(start):
     paper = Paper(start)
     assert any("localPref" in note for note in paper.forward().notes) == (start.mode != "native")
-    flags = moved(moved(paper), "v:2").speaker.flags
+    flags = move_forward(move_forward(paper), "v:2").speaker.flags
     assert flags.get("default-local-pref") == (None if start.mode == "native" else "100")
 
 
@@ -468,7 +472,7 @@ def test_a_second_run_begins_with_the_ready_speaker_that_lacks_a_session(image):
 
 
 def test_the_way_back_clears_the_layer_2_statuses_after_the_last_speaker():
-    actions = moved(Paper(Installation(14))).back().actions
+    actions = move_forward(Paper(Installation(14))).back().actions
     last = max(number for number, each in enumerate(actions) if isinstance(each, Ready) and each.pods.node)
     assert Clear(Ref("ServiceL2Status", SPACE)) in actions[last:]
 
@@ -476,7 +480,7 @@ def test_the_way_back_clears_the_layer_2_statuses_after_the_last_speaker():
 def test_a_controller_with_a_class_may_use_its_own_lease_alone():
     paper = Paper(Installation())
     paper.controller.container["args"].append("--lb-class=inner")
-    rules = moved(paper).objects[Ref("Role", SPACE, "controller-status")]["rules"]
+    rules = move_forward(paper).objects[Ref("Role", SPACE, "controller-status")]["rules"]
     leases = (rule for rule in rules if rule["resources"] == ["leases"])
     (name,) = (name for rule in leases for name in rule.get("resourceNames", ()))
     assert name.startswith("vipring-controller-")
@@ -559,4 +563,4 @@ def test_the_speaker_gets_net_admin_with_a_note_unless_the_relay_is_off(context,
     paper.speaker.container.update({"securityContext": context} if context else {})
     paper.speaker.container["env"].append({"name": "VIPRING_RELAY", "value": relay})
     assert any("NET_ADMIN" in note for note in paper.forward().notes) == noted
-    assert moved(paper).speaker.container["securityContext"]["capabilities"]["add"] == added
+    assert move_forward(paper).speaker.container["securityContext"]["capabilities"]["add"] == added

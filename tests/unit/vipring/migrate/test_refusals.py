@@ -25,7 +25,7 @@ def chart_for(paper, *, crds=True):
     return Chart(SPACE, "metallb", crds, new.tree)
 
 
-def of_quota(paper, hard):
+def add_quota_and_check(paper, hard):
     paper.add("ResourceQuota", "tight", spec={"hard": hard})
     move = paper.forward()
     admission.check_resources(move, paper.objects, of_chart=False)
@@ -33,7 +33,7 @@ def of_quota(paper, hard):
 
 
 def test_a_full_quota_names_the_new_pods():
-    assert of_quota(Paper(Installation()), {"pods": "4"}) == [
+    assert add_quota_and_check(Paper(Installation()), {"pods": "4"}) == [
         "ResourceQuota tight has no room for the new Pods (2 controllers, 3 speakers), "
         "because pods is 4: raise it to 5"
     ]
@@ -42,7 +42,7 @@ def test_a_full_quota_names_the_new_pods():
 def test_a_quotas_key_that_has_to_go_is_not_also_to_be_raised():
     paper = Paper(Installation())
     paper.controller.container["resources"] = {"limits": {"cpu": "1"}}
-    assert of_quota(paper, {"limits.cpu": "1"}) == [
+    assert add_quota_and_check(paper, {"limits.cpu": "1"}) == [
         "ResourceQuota tight rejects containers without limits.cpu (speaker): remove that key from it"
     ]
 

@@ -26,7 +26,7 @@ def titles(move, word=""):
     return [step.title for step in move.steps if word in step.title]
 
 
-def until(paper, title):
+def migrate_until(paper, title):
     """Migrate up to and including the first step whose title has this text."""
     for step in paper.forward().steps:
         paper.take(step.actions)
@@ -35,7 +35,7 @@ def until(paper, title):
     pytest.fail(f"no step has {title!r}")
 
 
-def migrated(paper=None):
+def migrate_fully(paper=None):
     paper = paper or Paper(NATIVE)
     return paper.take(paper.forward().actions)
 
@@ -65,12 +65,12 @@ def deleted(move):
 
 
 def test_a_rollback_replaces_no_speaker_that_still_runs_metallb():
-    paper = until(Paper(NATIVE), "no Pod is replaced yet")
+    paper = migrate_until(Paper(NATIVE), "no Pod is replaced yet")
     assert titles(paper.back(), "speaker on") == CHECKS
 
 
 def test_a_rollback_replaces_a_controller_of_another_metallb():
-    paper = until(Paper(NATIVE), "Save")
+    paper = migrate_until(Paper(NATIVE), "Save")
     paper.controller.container["image"] = "metallb/controller:v0.15.0"
     assert titles(paper.back(), "controller") == [
         "Label the Pods of Deployment controller that are to be replaced",
@@ -79,7 +79,7 @@ def test_a_rollback_replaces_a_controller_of_another_metallb():
 
 
 def test_a_rollback_keeps_the_users_changes_to_what_was_never_migrated():
-    paper = until(Paper(WITH_FRR_K8S), "Save")
+    paper = migrate_until(Paper(WITH_FRR_K8S), "Save")
     paper.speaker.container["args"].append("--log-level=debug")
     paper.objects[FRR]["spec"]["updateStrategy"] = ON_DELETE
     assert titles(paper.back()) == [
@@ -89,7 +89,7 @@ def test_a_rollback_keeps_the_users_changes_to_what_was_never_migrated():
 
 
 def test_a_rollback_is_not_refused_for_nodes_that_lack_a_speaker():
-    paper = until(Paper(NATIVE), "Save")
+    paper = migrate_until(Paper(NATIVE), "Save")
     metallb = installed(paper)
     paper.speaker.tree["status"] = {"desiredNumberScheduled": 4, "currentNumberScheduled": 3}
     pod_on(paper, paper.speaker, "n1")["metadata"]["labels"][REVISION] = "earlier"
@@ -97,7 +97,7 @@ def test_a_rollback_is_not_refused_for_nodes_that_lack_a_speaker():
 
 
 def test_a_rollback_to_native_mode_does_not_wait_for_another_frr_k8s():
-    paper = migrated()
+    paper = migrate_fully()
     paper.objects |= stored([thing(CRD, "", SESSION_CRD.name)])
     assert [action for action in paper.back().actions if isinstance(action, Established)] == []
 
@@ -109,7 +109,7 @@ def controller_actions(paper, wanted):
 
 
 def test_one_ready_controller_of_the_new_revision_is_enough():
-    paper = migrated()
+    paper = migrate_fully()
     first = pod_on(paper, paper.controller, "n1")
     paper.add("Pod", "second", meta={"labels": dict(first["metadata"]["labels"])}, spec=first["spec"])
     assert controller_actions(paper, paper.controller) == []
@@ -118,7 +118,7 @@ def test_one_ready_controller_of_the_new_revision_is_enough():
 
 
 def test_a_rewritten_controller_is_awaited_although_a_pod_is_ready():
-    paper = migrated()
+    paper = migrate_fully()
     wanted = deepcopy(paper.controller)
     paper.controller.container["image"] = "mirror/vipring:other"
     assert controller_actions(paper, wanted) == [Put, Ready]
@@ -132,11 +132,12 @@ def test_a_controller_on_a_dead_node_blocks_only_its_own_replacement():
     assert paper.forward().refusals == [
         f"Pod {name} is on a node that is down: first run `kubectl delete pod --force -n {SPACE} {name}`"
     ]
-    assert until(paper, "Save").back().refusals == []
+    migrate_until(paper, "Save")
+    assert paper.back().refusals == []
 
 
 def test_an_upgrade_keeps_the_update_strategy_that_the_user_has_set_since():
-    paper = migrated()
+    paper = migrate_fully()
     strategy = {"type": "RollingUpdate", "rollingUpdate": {"maxUnavailable": 2}}
     paper.speaker.tree["spec"]["updateStrategy"] = strategy
     assert paper.forward("mirror/vipring:2").actions[-1].body == {"spec": {"updateStrategy": strategy}}
@@ -154,7 +155,7 @@ def test_an_upgrade_keeps_the_update_strategy_that_the_user_has_set_since():
 def test_under_on_delete_one_old_or_broken_speaker_shows_an_unfinished_migration(flaw, expected):
     paper = Paper(NATIVE)
     paper.speaker.tree["spec"]["updateStrategy"] = ON_DELETE
-    pod = pod_on(migrated(paper), paper.speaker, "n2")
+    pod = pod_on(migrate_fully(paper), paper.speaker, "n2")
     if flaw == "old":
         del pod["metadata"]["labels"][REVISION]
     if flaw == "unready":
@@ -164,7 +165,7 @@ def test_under_on_delete_one_old_or_broken_speaker_shows_an_unfinished_migration
 
 
 def test_a_new_speaker_on_a_dead_node_is_left_alone():
-    paper = until(Paper(NATIVE), "speaker on n1")
+    paper = migrate_until(Paper(NATIVE), "speaker on n1")
     pod_on(paper, paper.speaker, "n1")["status"] = {}
     paper.objects[Ref("Node", "", "n1")]["status"] = {}
     assert titles(paper.forward(), "speaker on") == ["Replace the speaker on n2", "Replace the speaker on n3"]
@@ -174,7 +175,7 @@ def test_a_resumed_migration_removes_frr_k8s_beside_a_replaced_speaker():
     paper = Paper(WITH_FRR_K8S)
     frr = Workload(paper.objects[FRR])
     beside = Ref("Pod", SPACE, pod_on(paper, frr, "n1")["metadata"]["name"])
-    until(paper, "no Pod is replaced yet")
+    migrate_until(paper, "no Pod is replaced yet")
     paper.take([Delete(Ref("Pod", SPACE, pod_on(paper, paper.speaker, "n1")["metadata"]["name"]))])
     (check,) = (step for step in paper.forward().steps if step.title == CHECKS[0])
     assert check.actions[:-1] == [Delete(Ref("FRRConfiguration", SPACE, "metallb-n1")), Delete(beside)]
@@ -236,7 +237,8 @@ def test_a_rollback_waits_for_each_webhook_server_that_is_not_ready():
     for name in ("frr-k8s-second", "frr-k8s-third"):
         spec = {"selector": {"matchLabels": {"app": name}}, "replicas": 0, "template": {}}
         paper.add("Deployment", name, spec=spec)
-    assert titles(until(paper, "Save").back(), "webhook") == [
+    migrate_until(paper, "Save")
+    assert titles(paper.back(), "webhook") == [
         "Wait for the webhook in Deployment frr-k8s-second",
         "Wait for the webhook in Deployment frr-k8s-third",
     ]
@@ -264,6 +266,6 @@ def test_without_an_image_each_program_of_vipring_keeps_its_own():
     assert {each.wanted.image.partition(":")[0] for each in paper.forward().rollouts} == {
         "registry.invalid/vipring"
     }
-    image = migrated(paper).speaker.image
+    image = migrate_fully(paper).speaker.image
     paper.controller.container["image"] = "mirror/vipring:2"
-    assert migrated(paper).speaker.image == image
+    assert migrate_fully(paper).speaker.image == image

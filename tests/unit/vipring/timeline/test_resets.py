@@ -189,6 +189,7 @@ def test_a_release_tells_the_same_moves_from_such_journals(death, tmp_path, rele
     if release == released.V0_5_0:
         del ours["resets"][0]["unanswered"]
     for each in (*ours["moves"], *(period for lane in ours["addresses"] for period in lane["periods"])):
-        assert each.pop("reason") == ""
+        reason = each.pop("reason")
+        assert reason == ""
     assert theirs["moves"]
     assert theirs == {key: ours[key] for key in theirs}
