@@ -60,12 +60,17 @@ def test_an_input_has_an_effect_only_in_its_states(state):
         assert (future(happen) != undisturbed) == (state in states), name
 
 
+def lose_the_only_link(bench):
+    bench.plug(ETH0)
+    bench.book.link_lost(2, bench.now)
+
+
 @pytest.mark.parametrize(
     ("happen", "states", "reason"),
     [
         (lambda b: b.book.fence(b.now), CLAIMED - {State.CONFLICTED}, Reason.FENCED),
         (lambda b: b.plug(), CLAIMED, Reason.LINK_DOWN),
-        (lambda b: (b.plug(ETH0), b.book.link_lost(2, b.now)), ANSWERING, Reason.LINK_NOT_PROVEN),
+        (lose_the_only_link, ANSWERING, Reason.LINK_NOT_PROVEN),
         (lambda b: b.book.retry_conflicted(b.now), {State.CONFLICTED}, Reason.WANTED),
     ],
 )

@@ -33,7 +33,7 @@ LOWER = trailer(Kind.ANNOUNCEMENT)
 HIGHER = trailer(Kind.ANNOUNCEMENT, first=True)
 
 
-def outputs_after(bench, seconds):
+def wait_for_outputs(bench, seconds):
     """The types of the outputs at a later moment, before which there must be none."""
     bench.take()
     assert bench.watch(seconds - MARGIN_S) == []
@@ -61,7 +61,7 @@ def test_a_new_successor_extends_the_timeout_while_the_links_are_down():
     bench.plug()
     bench.run(HANDOVER_S - 1.0)
     bench.book.hand_over(VIP, THIRD, bench.now)
-    assert outputs_after(bench, HANDOVER_S)
+    assert wait_for_outputs(bench, HANDOVER_S)
     assert VIP not in bench.book
 
 
@@ -81,7 +81,7 @@ def test_the_successor_has_its_time_from_its_first_probe_even_beyond_the_timeout
     bench.watch(LET_GO_S / 2)
     assert {sent.kind for sent in bench.sent} == {Kind.OFFER}
     assert bench.book.handle_probe(VIP, PROBE, bench.now)
-    assert Silence in outputs_after(bench, LET_GO_S / 2)
+    assert Silence in wait_for_outputs(bench, LET_GO_S / 2)
     assert bench.last().reason is Reason.NOT_TAKEN
     assert bench.sent == []
 
@@ -113,16 +113,18 @@ def test_an_address_that_is_not_answered_for_needs_no_handover(state):
     assert VIP not in bench.book
 
 
+def probe_and_announce(book, now):
+    book.handle_probe(VIP, PROBE, now)
+    book.handle_announcement(VIP, LOWER, now)
+
+
 @pytest.mark.parametrize(
     ("successor", "happen"),
     [
         (ANYONE, lambda book, now: book.handle_offer(VIP, trailer(Kind.OFFER), now)),
         (OTHER, lambda book, now: book.handle_announcement(VIP, HIGHER, now)),
         (THIRD, lambda book, now: book.handle_announcement(VIP, HIGHER, now)),
-        (
-            OTHER,
-            lambda book, now: (book.handle_probe(VIP, PROBE, now), book.handle_announcement(VIP, LOWER, now)),
-        ),
+        (OTHER, probe_and_announce),
     ],
 )
 def test_an_address_that_was_just_received_can_be_taken_over_before_the_first_offer(successor, happen):
@@ -151,7 +153,7 @@ def test_each_periodic_offer_of_a_second_owner_is_answered():
 def test_a_claim_pauses_for_a_higher_ranked_prober_whatever_other_timers_run():
     bench = TwoLinks().enter(State.HELD, (SECOND,)).enter(State.ASKING)
     bench.book.handle_probe(VIP, trailer(Kind.QUESTION, first=True), bench.now)
-    assert outputs_after(bench, CONTEST_S)
+    assert wait_for_outputs(bench, CONTEST_S)
     assert bench.probes()
 
 
@@ -159,7 +161,7 @@ def test_a_rival_that_announces_twice_gets_a_second_defence_after_a_pause():
     bench = TwoLinks().enter(State.ANNOUNCING)
     for _ in range(2):
         bench.book.handle_announcement(VIP, LOWER, bench.now)
-    assert outputs_after(bench, REANNOUNCE_S) == [Reannounce]
+    assert wait_for_outputs(bench, REANNOUNCE_S) == [Reannounce]
 
 
 def test_a_rival_does_not_delay_an_offer():
@@ -171,7 +173,7 @@ def test_a_rival_does_not_delay_an_offer():
     assert {sent.kind for sent in bench.sent} == {Kind.OFFER}
 
 
-def conflict(bench, *, marked=False):
+def run_conflict(bench, *, marked=False):
     """Let a foreign host reply, and run until the next probe. Return the pause."""
     bench.book.handle_unsigned_answer(bench.reply(STRANGER_MAC), bench.now, marked=marked)
     pause = bench.book.next_deadline() - bench.now
@@ -181,7 +183,7 @@ def conflict(bench, *, marked=False):
 
 def test_a_speaker_with_another_secret_loses_its_address_at_its_first_silence():
     bench = TwoLinks().enter(State.ASKING)
-    pauses = [conflict(bench, marked=True) for _ in range(3)]
+    pauses = [run_conflict(bench, marked=True) for _ in range(3)]
     assert pauses == pytest.approx([BACK_OFF_S[0], BACK_OFF_S[1], BACK_OFF_S[1]])
     bench.watch(0.1)
     assert bench.answering()
@@ -189,9 +191,9 @@ def test_a_speaker_with_another_secret_loses_its_address_at_its_first_silence():
 
 def test_after_an_hour_a_speaker_with_another_secret_is_polled_like_any_host():
     bench = TwoLinks().enter(State.ASKING)
-    conflict(bench, marked=True)
+    run_conflict(bench, marked=True)
     bench.now += EXCHANGED_S
-    conflict(bench, marked=True)
+    run_conflict(bench, marked=True)
     assert bench.probes()[-1].frame.destination == STRANGER_MAC
     bench.watch(SILENCE_S - 0.1)
     assert bench.states() == []
@@ -202,7 +204,7 @@ def test_after_an_hour_a_speaker_with_another_secret_is_polled_like_any_host():
 def test_a_member_on_another_segment_does_not_shorten_the_wait_for_a_host():
     bench = TwoLinks().enter(State.CONFLICTED)
     bench.neighbours.ring.set_alive([THIRD], alive=True)
-    conflict(bench)
+    run_conflict(bench)
     bench.watch(SILENCE_S - 0.1)
     assert bench.states() == []
 
@@ -221,18 +223,19 @@ def test_only_the_first_unmarked_conflict_waits_for_the_mac_of_an_unheard_member
     bench.neighbours.ring.set_alive([THIRD], alive=True)
     end = bench.now + (0.0 if marked else UNKNOWN_S)
     while bench.now < end:
-        assert 0 < conflict(bench) < UNKNOWN_S
+        pause = run_conflict(bench)
+        assert 0 < pause < UNKNOWN_S
         assert bench.states() == []
-    conflict(bench, marked=marked)
+    run_conflict(bench, marked=marked)
     assert State.CONFLICTED in bench.states()
     assert {sent.interface for sent in bench.sent if sent.kind is Kind.HELLO} == {2, 3}
     bench.book.retry_conflicted(bench.now)
-    conflict(bench)
+    run_conflict(bench)
     assert State.CONFLICTED in bench.states()
 
 
 def test_a_foreign_host_cannot_block_an_address_that_was_announced_before_a_stall():
     bench = TwoLinks().enter(State.ANNOUNCING)
     bench.book.fence(bench.now)
-    conflict(bench)
+    run_conflict(bench)
     assert State.CONFLICTED not in bench.states()

@@ -258,7 +258,7 @@ def announced(mac: bytes) -> bytes:
     return arp.encode(gratuitous(arp.REPLY, mac=mac, address=VIP))
 
 
-def who(bench: Bench) -> list[tuple[Who, bytes, Contest]]:
+def run_and_take_foreign_answers(bench: Bench) -> list[tuple[Who, bytes, Contest]]:
     bench.run(IDENTIFY_S + 0.2)
     told = [event for event in bench.take(ForeignAnswer) if isinstance(event, ForeignAnswer)]
     return [(event.who, event.member, event.contest) for event in told]
@@ -267,27 +267,31 @@ def who(bench: Bench) -> list[tuple[Who, bytes, Contest]]:
 def test_a_metallb_speaker_is_no_stranger() -> None:
     bench = plain()
     bench.say(announced(ASKER))
-    assert who(bench) == [(Who.PLAIN, b"", Contest.NONE)], "nobody knows where it is yet"
+    assert run_and_take_foreign_answers(bench) == [(Who.PLAIN, b"", Contest.NONE)], (
+        "nobody knows where it is yet"
+    )
     other = b"\x02" + bytes(5)
     request = Said(HOME.mac, ASKER, arp.REQUEST, ASKER, N2_ADDRESS, bytes(6), bytes([198, 18, 0, 11]))
     bench.say(arp.encode(request))
     bench.say(announced(other))
-    assert who(bench) == [(Who.HOST, b"", Contest.DEFENDED)]
+    assert run_and_take_foreign_answers(bench) == [(Who.HOST, b"", Contest.DEFENDED)]
     bench = plain()
     bench.say(arp.encode(request))
     bench.say(announced(ASKER))
     bench.core.receive_command(Lose(0, bench.now, (name_hash("m1"),)), now=bench.now)
-    assert who(bench) == [(Who.PLAIN, name_hash("m1"), Contest.NONE)], "it has just left"
+    assert run_and_take_foreign_answers(bench) == [(Who.PLAIN, name_hash("m1"), Contest.NONE)], (
+        "it has just left"
+    )
 
 
 def test_a_metallb_speaker_that_leaves_before_it_is_known_is_no_stranger_either() -> None:
     bench = plain()
     bench.say(announced(ASKER))
     bench.core.receive_command(Lose(0, bench.now, (name_hash("m1"),)), now=bench.now)
-    assert who(bench) == [(Who.PLAIN, b"", Contest.NONE)]
+    assert run_and_take_foreign_answers(bench) == [(Who.PLAIN, b"", Contest.NONE)]
     bench.run(60.0)
     bench.say(announced(ASKER))
-    assert who(bench) == [(Who.HOST, b"", Contest.DEFENDED)]
+    assert run_and_take_foreign_answers(bench) == [(Who.HOST, b"", Contest.DEFENDED)]
 
 
 def test_two_rings_that_defend_the_same_address_make_no_storm() -> None:

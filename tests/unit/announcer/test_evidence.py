@@ -61,7 +61,7 @@ def test_a_member_is_asked_twice_where_its_ring_is(known: Neighbours) -> None:
 def test_who_proved_the_link_is_not_asked_again_beside_the_second_question(known: Neighbours) -> None:
     n2, n3 = (b"\x02" + bytes(4) + bytes([number]) for number in (2, 3))
 
-    def asked(now: float, *, answers: bool) -> list[bytes]:
+    def ask_and_take_destinations(now: float, *, answers: bool) -> list[bytes]:
         questions = MemberProbes(known.members, known.sender, known.link_probes, random.Random(1).randbytes)
         questions.ask(N2, RING, now)
         if answers:
@@ -71,8 +71,8 @@ def test_who_proved_the_link_is_not_asked_again_beside_the_second_question(known
         known.sender.frames = []
         return [frame[:6] for _, frame in frames]
 
-    assert asked(101.0, answers=True) == [n2, n3, n2]
-    assert asked(102.0, answers=False) == [n2, n3, n2, n3]
+    assert ask_and_take_destinations(101.0, answers=True) == [n2, n3, n2]
+    assert ask_and_take_destinations(102.0, answers=False) == [n2, n3, n2, n3]
 
 
 def test_a_gateway_that_answers_proves_the_link_in_place_of_a_member(known: Neighbours) -> None:
@@ -81,14 +81,14 @@ def test_a_gateway_that_answers_proves_the_link_in_place_of_a_member(known: Neig
     known.link_probes.set_gateways({2: Gateway(gateway, mac)}, 101.0)
     known.link_probes.hear(2, hello(mac, gateway)._replace(operation=REPLY, destination=ETH0.mac), 101.0)
 
-    def asked(now: float) -> int:
+    def probe_and_count_members(now: float) -> int:
         known.sender.frames.clear()
         known.link_probes.probe_neighbours(2, bytes(8), now)
         assert known.sender.frames[0][1][:6] == mac
         return len(known.sender.frames) - 1
 
-    assert asked(102.0) == 1
-    assert asked(102.03) == 2, "it owes an answer"
+    assert probe_and_count_members(102.0) == 1
+    assert probe_and_count_members(102.03) == 2, "it owes an answer"
 
 
 def test_silence_is_not_proven_where_nobody_else_answers(known: Neighbours) -> None:
@@ -152,12 +152,12 @@ def test_who_is_heard_for_the_first_time_is_greeted_and_may_have_announced_unhea
     n9 = name_hash("n9")
     known.ring.set_alive([n9], alive=True)
 
-    def heard(index: int, name: bytes) -> bool:
+    def receive_hello(index: int, name: bytes) -> bool:
         return known.hellos.receive(index, name, hello(mac, RING), welcome=False, now=102.0)
 
-    assert heard(2, n9), "alive in the ring before it was heard"
-    assert not heard(2, n9)
-    assert not heard(2, name_hash("n10")), "not in the ring yet: it announces nothing"
+    assert receive_hello(2, n9), "alive in the ring before it was heard"
+    assert not receive_hello(2, n9)
+    assert not receive_hello(2, name_hash("n10")), "not in the ring yet: it announces nothing"
     assert [(index, frame[:6]) for index, frame in known.sender.frames] == [(2, mac)] * 2
 
 
@@ -258,18 +258,27 @@ def test_an_address_is_at_home_where_its_prefix_is_or_was(known: Neighbours) -> 
 def test_only_an_answer_of_who_was_asked_from_its_own_place_proves_the_link(known: Neighbours) -> None:
     n2, n3, cache = (bytes([2, 0, 0, 0, 0, number]) for number in (2, 3, 9))
 
-    def proves(mac: bytes, address: bytes, *, operation: int = REPLY) -> bool:
+    def hear(mac: bytes, address: bytes, *, operation: int = REPLY) -> None:
         known.link_probes.hear(2, hello(mac, address)._replace(operation=operation), 107.0)
+
+    def is_proven() -> bool:
         return known.link_probes.proved_since(2, 106.0)
 
-    assert not proves(n2, RING), "nobody asked it"
+    hear(n2, RING)
+    assert not is_proven(), "nobody asked it"
     known.link_probes.probe_neighbours(2, bytes(8), 106.5)
-    assert not proves(ETH1.mac, RING), "ourselves"
-    assert not proves(n2, RING, operation=arp.REQUEST)
-    assert not proves(n2, bytes([198, 18, 1, 0])), "a cache, of an address that moves"
-    assert not proves(cache, RING), "somebody in its place"
-    assert not proves(n3, RING)
-    assert proves(n3, N3_ADDRESS), "its kernel, or its responder"
+    hear(ETH1.mac, RING)
+    assert not is_proven(), "ourselves"
+    hear(n2, RING, operation=arp.REQUEST)
+    assert not is_proven()
+    hear(n2, bytes([198, 18, 1, 0]))
+    assert not is_proven(), "a cache, of an address that moves"
+    hear(cache, RING)
+    assert not is_proven(), "somebody in its place"
+    hear(n3, RING)
+    assert not is_proven()
+    hear(n3, N3_ADDRESS)
+    assert is_proven(), "its kernel, or its responder"
 
 
 def test_gateways_are_read_from_the_routing_table() -> None:

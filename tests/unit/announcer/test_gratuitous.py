@@ -62,15 +62,15 @@ def test_members_are_told_so_of_a_few_addresses_at_a_time() -> None:
     core = schedule()
     addresses = [bytes([198, 18, 1, host]) for host in range(100)]
 
-    def told(now: float) -> set[bytes]:
+    def start_and_tell_members(now: float) -> set[bytes]:
         for address in addresses:
             core.start(address, 2, now=now)
             core.tell_members(address, 2, now=now)
         taken = play(core, until=now + 60, since=now)
         return {due.address for _, frames in taken for due in frames if due.for_members}
 
-    assert len(told(START)) == MEMBERS_AT_ONCE
-    assert len(told(START + 100)) == MEMBERS_AT_ONCE
+    assert len(start_and_tell_members(START)) == MEMBERS_AT_ONCE
+    assert len(start_and_tell_members(START + 100)) == MEMBERS_AT_ONCE
 
 
 def test_members_are_told_more_often_also_of_what_is_only_repeated() -> None:

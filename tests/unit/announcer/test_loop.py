@@ -90,12 +90,12 @@ class Bench:
     def renew(self, at: float) -> None:
         self.speaker.send(*COMMANDS.encode([Renew(0, at)]))
 
-    def turns(self) -> None:
+    def turn_until_idle(self) -> None:
         """Until nothing waits: neither a command nor a frame."""
         for _ in range(10):
             self.turn()
 
-    def expired(self) -> bool:
+    def take_expiry(self) -> bool:
         events = []
         while True:
             try:
@@ -121,11 +121,11 @@ def test_a_lease_renewed_over_a_stall_holds_also_where_a_request_waits(bench: Be
         bench.now += LEASE_S / 3
         bench.renew(bench.now)
     bench.receiver.ask()
-    bench.turns()
-    assert not bench.expired()
+    bench.turn_until_idle()
+    assert not bench.take_expiry()
     assert bench.receiver.replies == 1, "what queued up over a stall was answered"
     bench.receiver.ask()
-    bench.turns()
+    bench.turn_until_idle()
     assert bench.receiver.replies == 2
 
 
@@ -137,19 +137,19 @@ def test_a_lease_that_is_renewed_at_the_last_moment_holds_also_where_a_request_w
     bench.renew(end - 0.03)
     bench.now = end + 0.03
     bench.receiver.ask()
-    bench.turns()
-    assert not bench.expired()
+    bench.turn_until_idle()
+    assert not bench.take_expiry()
     assert bench.receiver.replies == 2
 
 
 def test_a_request_is_not_answered_when_the_address_was_given_up_before(bench: Bench) -> None:
     bench.speaker.send(*COMMANDS.encode([Remove(0, bench.now, (VIP,))]))
     bench.receiver.ask()
-    bench.turns()
+    bench.turn_until_idle()
     assert bench.receiver.replies == 1
 
 
-def renewals(bench: Bench, count: int) -> None:
+def run_renewals(bench: Bench, count: int) -> None:
     for _ in range(count):
         bench.now += 0.105
         bench.renew(bench.now)
@@ -157,16 +157,16 @@ def renewals(bench: Bench, count: int) -> None:
 
 
 def test_most_renewals_at_rest_run_no_timers_and_keep_the_lease(bench: Bench) -> None:
-    renewals(bench, 100)
+    run_renewals(bench, 100)
     timers = Mock(wraps=bench.loop._core.handle_timer)
     bench.loop._core.handle_timer = timers
-    renewals(bench, 55)
+    run_renewals(bench, 55)
     assert timers.call_count == 5
-    assert not bench.expired()
+    assert not bench.take_expiry()
 
 
 def test_a_renewal_at_rest_hides_no_stall(bench: Bench) -> None:
-    renewals(bench, 100)
+    run_renewals(bench, 100)
     resume = Mock(wraps=bench.loop._core.resume)
     bench.loop._core.resume = resume
     bench.now += GAP_S + 0.01
@@ -225,7 +225,12 @@ def test_the_subnet_of_a_link_that_was_never_up_is_left_to_other_nodes(bench, mo
 
 def test_a_notice_that_changes_no_interface_reads_no_routes(bench, monkeypatch) -> None:
     dumps = []
-    monkeypatch.setattr(routetable, "read_routes", lambda version: dumps.append(version) or [])
+
+    def record_dump(version):
+        dumps.append(version)
+        return []
+
+    monkeypatch.setattr(routetable, "read_routes", record_dump)
     monkeypatch.setattr(routing, "_depends_on_routes", lambda *_: True)
     for _ in range(3):
         bench.loop._apply_interfaces(bench.now)

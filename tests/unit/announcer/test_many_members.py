@@ -73,7 +73,7 @@ class Segment:
                     )
         return sent
 
-    def reannounces(self) -> bool:
+    def run_and_take_reannouncement(self) -> bool:
         self.run(2)
         sent = self.bench.sent
         self.bench.sent = []
@@ -91,42 +91,42 @@ def test_a_join_reannounces_unless_the_start_was_just_heard(others, flags, delay
     segment.say(hello(NEW, flags))
     segment.run(delay_s)
     segment.set_alive(NEW)
-    assert segment.reannounces() is expected
+    assert segment.run_and_take_reannouncement() is expected
 
 
 def test_a_dead_member_reannounces_at_its_start_and_at_its_join():
     segment = Segment(3)
     segment.set_alive(0, alive=False)
     segment.say(hello(0, FIRST))
-    assert segment.reannounces()
+    assert segment.run_and_take_reannouncement()
     segment.set_alive(0)
-    assert segment.reannounces()
+    assert segment.run_and_take_reannouncement()
 
 
 def test_a_dead_member_is_not_new_even_if_it_was_never_heard():
     segment = Segment(3)
     segment.set_alive(NEW)
     segment.set_alive(NEW, alive=False)
-    assert segment.reannounces()
+    assert segment.run_and_take_reannouncement()
     segment.say(hello(NEW, FIRST))
-    assert not segment.reannounces()
+    assert not segment.run_and_take_reannouncement()
     segment.set_alive(NEW)
-    assert segment.reannounces()
+    assert segment.run_and_take_reannouncement()
 
 
 @pytest.mark.parametrize(("others", "flags"), [(MANY - 1, 0), (MANY, 0), (MANY, FIRST)])
 def test_a_large_ring_waits_for_the_hello_of_an_unheard_member(others, flags):
     segment = Segment(others)
     segment.set_alive(NEW)
-    assert segment.reannounces() is (others < MANY)
+    assert segment.run_and_take_reannouncement() is (others < MANY)
     segment.say(hello(NEW, flags))
-    assert segment.reannounces() is (flags != FIRST)
+    assert segment.run_and_take_reannouncement() is (flags != FIRST)
 
 
 def test_an_isolated_node_reannounces_when_it_meets_a_large_ring():
     segment = Segment(0)
     segment.set_alive(*range(100))
-    assert segment.reannounces()
+    assert segment.run_and_take_reannouncement()
 
 
 def test_speakers_that_start_together_do_not_rely_on_each_others_start():
@@ -203,7 +203,7 @@ def test_a_repeated_hello_is_verified_again_only_after_a_change(monkeypatch, cha
     assert (heard == segment.bench.now) is (change == "nothing")
 
 
-def lines_run(action: Callable[[], object]) -> int:
+def run_and_count_lines(action: Callable[[], object]) -> int:
     count = 0
     before = sys.gettrace()
 
@@ -221,17 +221,19 @@ def lines_run(action: Callable[[], object]) -> int:
 
 
 def test_the_work_of_a_join_a_death_and_the_timers_does_not_grow():
-    def work(segment: Segment) -> int:
-        def events() -> None:
+    def work(others: int) -> int:
+        segment = Segment(others)
+
+        def play_events() -> None:
             segment.say(hello(NEW, FIRST))
             segment.set_alive(NEW)
             segment.command(Ask, name_hash("m0"), address(0))
             segment.set_alive(0, alive=False)
             segment.run(2)
 
-        return lines_run(events)
+        return run_and_count_lines(play_events)
 
-    assert work(Segment(1_000)) < work(Segment(100)) + 900, "less than a line for each further member"
+    assert work(1_000) < work(100) + 900, "less than a line for each further member"
 
 
 def test_the_indexes_follow_every_change():

@@ -115,17 +115,17 @@ def test_a_wrong_log_line_is_reported_once_when_it_is_whole(tmp_path):
     log.parent.mkdir(parents=True)
     reader = logs.Logs(tmp_path)
 
-    def faults_after(text):
+    def append_and_read_faults(text):
         with log.open("a") as file:
             file.write(text)
         return [each.partition(" has ")[2].partition(":")[0] for each in reader.read_new_faults()]
 
-    assert faults_after('{"level":"error","event":"leaseExpired"}\n{"level":') == []
-    assert faults_after('"error","op":"run","exception":"Traceback ResponderLostError"}\n') == []
-    assert faults_after('{"op":"run","exception":"Traceback KeyError"}\n') == ["a traceback"]
-    assert faults_after('{"level":"error","event":"library"}\n') == ["a library's error"]
-    assert faults_after("Segmentation fault\n") == ["a line that is no JSON object"]
-    assert faults_after("") == []
+    assert append_and_read_faults('{"level":"error","event":"leaseExpired"}\n{"level":') == []
+    assert append_and_read_faults('"error","op":"run","exception":"Traceback ResponderLostError"}\n') == []
+    assert append_and_read_faults('{"op":"run","exception":"Traceback KeyError"}\n') == ["a traceback"]
+    assert append_and_read_faults('{"level":"error","event":"library"}\n') == ["a library's error"]
+    assert append_and_read_faults("Segmentation fault\n") == ["a line that is no JSON object"]
+    assert append_and_read_faults("") == []
 
 
 def tables(**sets):

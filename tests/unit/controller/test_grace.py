@@ -42,7 +42,8 @@ def test_a_service_is_renumbered_only_after_the_grace_period(pools, then, restar
     assert cluster.after(GRACE_S / 2 - 0.25) == [A0]
     assert [each for each in cluster.events if each[1] != "IPAllocated"] == [("Normal", "WaitingForPool")]
     assert (cluster.core.config_error, list(cluster.core.grace.waiting)) == (None, ["default/web"])
-    assert (cluster.after(0.25), cluster.core.grace.waiting) == (then, {})
+    assert cluster.after(0.25) == then
+    assert cluster.core.grace.waiting == {}
 
 
 def test_others_get_addresses_meanwhile_but_not_this_one_and_the_next_period_is_whole():
@@ -63,7 +64,8 @@ def test_a_renamed_pool_waits_for_the_annotation_of_the_service():
     cluster = Cluster(resources(A), service(annotations={POOL: "a"}))
     assert cluster.apply(resources(B, pool("z", f"{A0}/31"))) == [A0]
     cluster.put(patched(cluster.services["web"], [LoadBalancerIngress(A0)], {POOL: "z"}))
-    assert (cluster.after(1), cluster.core.grace.waiting) == ([A0], {})
+    assert cluster.after(1) == [A0]
+    assert cluster.core.grace.waiting == {}
 
 
 @pytest.mark.parametrize(("labels", "then"), [({"app": "web"}, [A0]), ({}, [B0])])
@@ -74,7 +76,8 @@ def test_a_pool_that_is_reserved_waits_for_the_label_of_the_service(labels, then
     web = cluster.services["web"]
     cluster.put(replace(web, metadata=replace(web.metadata, labels=labels)))
     cluster.after(0)
-    assert (cluster.after(1), cluster.core.grace.waiting) == (then, {})
+    assert cluster.after(1) == then
+    assert cluster.core.grace.waiting == {}
 
 
 @pytest.mark.parametrize("wish", [{POOL: "b"}, {"metallb.io/loadBalancerIPs": B0}])
@@ -150,7 +153,8 @@ def test_a_replaced_pool_keeps_its_last_address_for_the_service_that_requests_th
     cluster = Cluster(resources(pool("a", A0)), service(annotations={POOL: "a"}), service("any"))
     cluster.apply(resources(pool("a", B0), *renamed))
     cluster = cluster.restarted() if restart else cluster
-    assert (cluster.after(GRACE_S - 1), cluster.ips("any")) == ([A0], [])
+    assert cluster.after(GRACE_S - 1) == [A0]
+    assert cluster.ips("any") == []
     assert f'"{B0}" is kept for default/web' in cluster.core.pending["default/any"].error
     assert cluster.after(1) == [B0]
 
@@ -183,18 +187,19 @@ def test_a_request_for_the_kept_address_wins_and_another_is_kept():
     for each in (service("fixed", loadBalancerIP=B0), service("any")):
         cluster.put(each)
     cluster.after(0)
-    assert (cluster.after(GRACE_S), cluster.ips("fixed")) == (["198.18.2.1"], [B0])
+    assert cluster.after(GRACE_S) == ["198.18.2.1"]
+    assert cluster.ips("fixed") == [B0]
 
 
-def without_pools(cluster):
+def remove_pools_and_wait(cluster):
     cluster.apply(resources())
     assert cluster.after(GRACE_S) == []
-    return cluster
 
 
 @pytest.mark.parametrize("restart", [False, True])
 def test_a_service_waits_for_its_own_pool_if_another_returns_first(restart):
-    cluster = without_pools(Cluster(resources(A, B), service(ingress=[B0])))
+    cluster = Cluster(resources(A, B), service(ingress=[B0]))
+    remove_pools_and_wait(cluster)
     cluster.after(3 * GRACE_S)
     cluster.apply(resources(A))
     cluster = cluster.restarted() if restart else cluster
@@ -207,9 +212,8 @@ def test_a_service_waits_for_its_own_pool_if_another_returns_first(restart):
 def test_a_dual_stack_service_keeps_one_address_if_its_pool_returns_split_by_family():
     cluster = Cluster(resources(pool("both", f"{A0}/29", f"{SIX}/125")), dual())
     assert cluster.ips() == [A0, SIX]
-    assert without_pools(cluster).apply(resources(pool("four", f"{A0}/29"), pool("six", f"{SIX}/125"))) == [
-        A0
-    ]
+    remove_pools_and_wait(cluster)
+    assert cluster.apply(resources(pool("four", f"{A0}/29"), pool("six", f"{SIX}/125"))) == [A0]
 
 
 @pytest.mark.parametrize(("last", "then"), [([A, B], [B0]), ([A], [A0])], ids=["returns", "stays away"])
@@ -220,7 +224,8 @@ def test_the_period_starts_again_when_another_pool_returns_shortly_before_its_en
     cluster.apply(resources(A))
     assert cluster.after(GRACE_S - 1) == [B0]
     cluster.apply(resources(*last))
-    assert (cluster.after(1), cluster.core.grace.waiting) == (then, {})
+    assert cluster.after(1) == then
+    assert cluster.core.grace.waiting == {}
 
 
 def test_pools_that_come_and_go_prolong_the_period_only_to_twice_its_length():
@@ -241,13 +246,13 @@ def test_the_deletion_of_another_pool_does_not_prolong_the_period():
     assert cluster.after(1) == []
 
 
-def waits(grace, *current):
+def apply_grace(grace, *current):
     return grace.apply(service(), [*map(ip_address, current)], "in no pool")
 
 
 def expired():
     grace = AllocationGrace(GRACE_S)
-    assert [fact.name for _ in range(3) for fact in waits(grace, A0).facts] == ["waitingForPool"]
+    assert [fact.name for _ in range(3) for fact in apply_grace(grace, A0).facts] == ["waitingForPool"]
     assert [grace.expire(now, paused=False) for now in (0, GRACE_S)] == [[], ["default/web"]]
     return grace
 
@@ -257,22 +262,24 @@ def expired():
 def test_after_its_period_a_service_waits_again_only_if_it_or_a_range_is_new(reset, reconciled):
     grace = expired()
     if reconciled:
-        assert (waits(grace, A0), waits(grace)) == (None, None)
+        assert apply_grace(grace, A0) is None
+        assert apply_grace(grace) is None
     reset(grace)
-    assert waits(grace)
+    assert apply_grace(grace)
 
 
 def test_a_second_period_is_whole_and_begins_when_the_pools_are_no_longer_refused():
     for paused in (False, True):
         grace = expired()
-        assert not waits(grace, A0)
-        assert waits(grace, B0)
+        assert not apply_grace(grace, A0)
+        assert apply_grace(grace, B0)
         assert not grace.expire(5 * GRACE_S, paused=paused)
         assert bool(grace.expire(6 * GRACE_S, paused=False)) != paused
 
 
 def test_a_service_that_is_no_load_balancer_any_more_forgets_its_former_address():
-    cluster = without_pools(Cluster(resources(A), service()))
+    cluster = Cluster(resources(A), service())
+    remove_pools_and_wait(cluster)
     cluster.put(replace(cluster.services["web"], spec=service(type="ClusterIP").spec))
     cluster.after(0)
     assert FORMER not in cluster.services["web"].metadata.annotations

@@ -85,7 +85,7 @@ class Race:
                     each.prepare_write(self.now)
                 each.handle_timer(self.now)
                 self.under_way += [self.exchange(name, each, request) for request in each.take_outputs()]
-            self.under_way = [each for each in self.under_way if next(each, False)]
+            self.advance_exchanges()
             self.writers = [name for name, each in self.pods.items() if self.now < each.cancel_at]
             assert len(self.writers) <= 1
             for term in ((self.pods[name].identity, self.pods[name].term) for name in self.writers):
@@ -93,6 +93,12 @@ class Race:
                     assert term not in self.terms
                     self.terms.append(term)
         return [name for name, each in self.pods.items() if self.now < each.lead_until]
+
+    def advance_exchanges(self) -> None:
+        for exchange in list(self.under_way):
+            goes_on = next(exchange, False)
+            if not goes_on:
+                self.under_way.remove(exchange)
 
     def delay(self) -> list[bool]:
         return [True] * (self.rng.choice([0] * 9 + [5, 30, 120]) if self.rng else 0)
@@ -157,7 +163,8 @@ def test_the_term_outlasts_an_outage_of_the_server_and_requests_are_bounded(race
     for name in "ba":
         del race.errors[name]
         race.run(RENEW_S)
-    assert (race.run(1), len(race.terms)) == (["a"], 1)
+    assert race.run(1) == ["a"]
+    assert len(race.terms) == 1
 
 
 def test_a_standby_reads_only_while_no_watch_shows_renewals(race):
@@ -191,11 +198,13 @@ def test_a_busy_leader_renews_every_two_seconds_and_does_not_hurry_its_retries()
 @pytest.mark.parametrize("watches", ["working", "forbidden", "silent"])
 def test_an_earlier_standby_leaves_an_idle_leader_alone_and_keeps_a_lease_that_it_has_got(watches):
     race = Race(watches=watches).start("a").start("b", release=Earlier)
-    assert (race.run(700), len(race.terms)) == (["a"], 1)
+    assert race.run(700) == ["a"]
+    assert len(race.terms) == 1
     race.errors["a"] = AWAY
     race.run(15)
     race.errors.clear()
-    assert (race.run(700), len(race.terms)) == (["b"], 2)
+    assert race.run(700) == ["b"]
+    assert len(race.terms) == 2
 
 
 @pytest.mark.parametrize("watches", ["working", "forbidden", "silent"])
@@ -203,7 +212,8 @@ def test_an_earlier_standby_leaves_an_idle_leader_alone_and_keeps_a_lease_that_i
 def test_a_crashed_holder_is_replaced_once_its_last_renewal_has_run_out(watches, release, takeover_s):
     race = Race(watches=watches).start("a", release=release).start("b")
     race.run(61)
-    renewed = race.pods.pop("a").write_until - WRITE_S
+    crashed = race.pods.pop("a")
+    renewed = crashed.write_until - WRITE_S
     assert race.run(renewed + takeover_s - TICK_S - race.now) == []
     assert race.run(4 * TICK_S if race.watches == "working" else POLL_S + 2 * TICK_S) == ["b"]
 
@@ -217,7 +227,8 @@ def test_slow_renewals_cancel_no_write_and_a_cut_ends_all_before_an_earlier_stan
     race.run(5)
     race.start("b", release=Earlier)
     for _ in range(400):
-        assert (race.run(TICK_S), race.writers) == (["a"], ["a"])
+        assert race.run(TICK_S) == ["a"]
+        assert race.writers == ["a"]
     race.errors["a"] = AWAY
     assert race.run(30) == ["b"]
 
@@ -225,7 +236,7 @@ def test_slow_renewals_cancel_no_write_and_a_cut_ends_all_before_an_earlier_stan
 @pytest.mark.parametrize(("took_s", "margin_s"), [(0, 3), (1, 2), (4, 1), (60, 1)])
 def test_only_a_slow_renewal_shortens_the_margin_before_the_earliest_takeover(took_s, margin_s):
     leader = lead(Candidate("a", "1", required=True))
-    began, _ = sent(leader)
+    began, _ = run_to_request(leader)
     leader.receive_claimed("3", began + took_s)
     assert (leader.write_until, leader.cancel_at) == (began + WRITE_S, began + LEASE_S - margin_s)
 
@@ -233,11 +244,13 @@ def test_only_a_slow_renewal_shortens_the_margin_before_the_earliest_takeover(to
 def test_a_duration_that_is_too_short_for_the_writes_of_the_holder_is_ignored():
     race = Race().start("b")
     race.record = Record("a_1", "1", duration_s=1)
-    assert (race.run(10), race.run(1)) == ([], ["b"])
+    assert race.run(10) == []
+    assert race.run(1) == ["b"]
 
 
 def test_a_restarted_container_goes_on_at_once(race):
-    assert race.start("a").run(2 * TICK_S) == ["a"]
+    race.start("a")
+    assert race.run(2 * TICK_S) == ["a"]
 
 
 def test_a_lease_that_was_given_up_is_taken_at_the_next_look(race):
@@ -250,7 +263,8 @@ def test_a_deleted_lease_is_made_again_by_its_holder_or_later_by_the_other(race)
     for busy, terms in ((["a"], 1), ([], 2)):
         race.record = Record()
         race.busy = busy
-        assert (race.run(30), len(race.terms)) == (["a"], terms)
+        assert race.run(30) == ["a"]
+        assert len(race.terms) == terms
     race.record = Record()
     race.errors = {"a": AWAY}
     assert race.run(TAKEOVER_S + 2 * POLL_S) == ["b"]
@@ -262,7 +276,8 @@ def test_without_the_right_it_works_unless_the_lease_is_required_or_was_seen(req
     race.errors["a"] = FORBIDDEN
     assert race.run(100) == ([] if required else ["a"])
     race.errors.clear()
-    assert (race.run(BARRED_S + 1), len(race.terms)) == (["a"], 1)
+    assert race.run(BARRED_S + 1) == ["a"]
+    assert len(race.terms) == 1
     race.errors["a"] = FORBIDDEN
     assert race.run(14) == []
 
@@ -291,7 +306,7 @@ def test_never_two_write_whatever_is_late_lost_or_restarted(releases):
         assert len(race.run(60)) == 1
 
 
-def sent(candidate):
+def run_to_request(candidate):
     """The time of its next request, and the request."""
     now = max(0.0, candidate.next_deadline())
     candidate.handle_timer(now)
@@ -299,13 +314,13 @@ def sent(candidate):
 
 
 def lead(candidate):
-    candidate.receive_read(Record("", "1"), sent(candidate)[0])
-    candidate.receive_claimed("2", sent(candidate)[0])
+    candidate.receive_read(Record("", "1"), run_to_request(candidate)[0])
+    candidate.receive_claimed("2", run_to_request(candidate)[0])
     return candidate
 
 
-def pause_after(error, candidate):
-    now, _ = sent(candidate)
+def fail_and_measure_pause(error, candidate):
+    now, _ = run_to_request(candidate)
     candidate.request_failed(error, now)
     return candidate.next_deadline() - now
 
@@ -325,32 +340,36 @@ def test_a_term_ends_once_another_may_have_written_and_the_next_has_the_next_num
     leader.receive_read(record, now)
     assert leader.term == (None if ends else first)
     if ends:
-        assert lead(leader).term == first + 1
+        lead(leader)
+        assert leader.term == first + 1
 
 
 @pytest.mark.parametrize("status", [403, 404, 409, 500])
 def test_only_a_renewal_that_was_not_refused_is_repeated_without_a_read(status):
     leader = lead(Candidate("a", "1", required=True))
     other = Candidate("b", "1", required=True)
-    other.receive_read(Record(), sent(other)[0])
+    other.receive_read(Record(), run_to_request(other)[0])
     for each in (leader, other):
-        pause_after(ApiError(status, "", ""), each)
-    assert (sent(leader)[1], sent(other)[1]) == (Claim("2") if status == 500 else Read(), Read())
+        fail_and_measure_pause(ApiError(status, "", ""), each)
+    assert run_to_request(leader)[1] == (Claim("2") if status == 500 else Read())
+    assert run_to_request(other)[1] == Read()
 
 
 @pytest.mark.parametrize(("status", "barred"), [(403, True), (404, True), (500, False)])
 def test_only_a_lease_that_is_inaccessible_lets_a_controller_lead_without_it(status, barred):
     candidate = Candidate("a", "1", required=False)
-    assert pause_after(ApiError(status, "", ""), candidate) == (BARRED_S if barred else RETRY_S)
+    assert fail_and_measure_pause(ApiError(status, "", ""), candidate) == (BARRED_S if barred else RETRY_S)
     assert candidate.unguarded == barred
 
 
-@pytest.mark.parametrize("succeed", [lead, lambda each: each.receive_read(Record("b_1"), sent(each)[0])])
+@pytest.mark.parametrize(
+    "succeed", [lead, lambda each: each.receive_read(Record("b_1"), run_to_request(each)[0])]
+)
 def test_the_backoff_starts_again_after_a_success(succeed):
     candidate = Candidate("a", "1", required=True)
-    first = [pause_after(AWAY, candidate) for _ in range(3)]
+    first = [fail_and_measure_pause(AWAY, candidate) for _ in range(3)]
     succeed(candidate)
-    assert [pause_after(AWAY, candidate) for _ in range(3)] == first
+    assert [fail_and_measure_pause(AWAY, candidate) for _ in range(3)] == first
 
 
 @pytest.mark.parametrize(
@@ -360,9 +379,9 @@ def test_the_backoff_starts_again_after_a_success(succeed):
 )
 def test_a_watch_that_has_worked_is_opened_again_while_the_lease_exists(record, then):
     standby = Candidate("a", "1", required=True)
-    standby.receive_read(Record("b_1", "1"), sent(standby)[0])
-    assert sent(standby)[1] == Watch("1")
+    standby.receive_read(Record("b_1", "1"), run_to_request(standby)[0])
+    assert run_to_request(standby)[1] == Watch("1")
     standby.receive_watched(Record("b_1", "2"), RENEW_S)
     standby.watch_ended(RENEW_S)
-    standby.receive_read(record, sent(standby)[0])
-    assert sent(standby)[1] == then
+    standby.receive_read(record, run_to_request(standby)[0])
+    assert run_to_request(standby)[1] == then

@@ -21,7 +21,7 @@ each_name = pytest.mark.parametrize("name", ["a", "z"])
 """The list has the Service before `shop`, or after it."""
 
 
-def asking(server, name, address):
+def ask_for(server, name, address):
     """The Service asks for an address, gets it, and then leaves the choice again."""
     for spec in ({"loadBalancerIP": address}, {}):
         server.put(patched(service(name, **spec), server[name].status.load_balancer.ingress, {}))
@@ -71,7 +71,7 @@ def test_services_return_to_the_addresses_that_they_have_swapped_since():
     server = Server(LAN, service("a"), service("b"))
     backup = server.backup()
     for name, address in (("a", C), ("b", A), ("a", B)):
-        asking(server, name, address)
+        ask_for(server, name, address)
     assert server.addresses() == {"a": B, "b": A}
     server.restore(backup)
     server.writes.clear()
@@ -210,7 +210,7 @@ def test_any_restore_ends_without_a_duplicate_and_with_nothing_pending(hasty):
         assert hasty or found == before, seed
 
 
-def restored_before_our_write(server, address, *, echo=False):
+def restore_before_our_write(server, address, *, echo=False):
     """The controller has chosen an address for a new Service, and a restore writes another one meanwhile."""
     server.store(service("web"))
     server.relist()
@@ -220,13 +220,13 @@ def restored_before_our_write(server, address, *, echo=False):
         server.store(patched(server["web"], ingress, {}))
         server.relist()
     server.settle()
-    return server.addresses()
 
 
 @pytest.mark.parametrize("echo", [False, True], ids=["our write is refused", "its answer is late"])
 def test_a_restored_address_wins_over_an_unconfirmed_choice_which_is_free_again(echo):
     server = Server(LAN)
-    assert restored_before_our_write(server, D, echo=echo) == {"web": D}
+    restore_before_our_write(server, D, echo=echo)
+    assert server.addresses() == {"web": D}
     server.put(service("next"))
     assert server.addresses() == {"web": D, "next": A}
 
@@ -235,4 +235,5 @@ def test_a_restored_address_wins_over_an_unconfirmed_choice_which_is_free_again(
 def test_a_restored_address_that_the_service_may_not_have_is_refused(address):
     theirs = kept(pool("theirs", "198.18.2.0/29"), names="other")
     server = Server(resources(*LAN.pools, theirs), service("shop"))
-    assert restored_before_our_write(server, address) == {"shop": A, "web": B}
+    restore_before_our_write(server, address)
+    assert server.addresses() == {"shop": A, "web": B}

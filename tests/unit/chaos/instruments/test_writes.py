@@ -47,7 +47,8 @@ class _Api:
         self._counts = list(counts)
 
     async def raw(self, _method: str, _path: str) -> bytes:
-        return document((SPEAKER, "create", "events", self._counts.pop(0)))
+        count = self._counts.pop(0)
+        return document((SPEAKER, "create", "events", count))
 
 
 def test_what_is_written_in_a_calm_is_counted() -> None:

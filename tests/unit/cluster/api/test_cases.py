@@ -60,7 +60,9 @@ def play(monkeypatch):
                 *shown.values(),
                 *request.extensions.keys() - {"timeout"},
             )
-            given = left.pop(0) if left else (3600, None)
+            given = (3600, None)
+            if left:
+                given = left.pop(0)
             if isinstance(given, tuple):
                 await anyio.sleep(given[0])
                 given = given[1]
@@ -174,10 +176,12 @@ def test_lists(play, case, monkeypatch):
 
 def test_a_vanished_server_is_noticed_by_keepalives(monkeypatch):
     given = []
-    monkeypatch.setattr(
-        "cluster.api.client.Transport",
-        lambda _, options, *__: given.append(options) or httpx2.MockTransport(print),
-    )
+
+    def record_options(_, options, *__):
+        given.append(options)
+        return httpx2.MockTransport(print)
+
+    monkeypatch.setattr("cluster.api.client.Transport", record_options)
     for dead_peer_s in (30, 1):
         ApiClient(Access("http://api.invalid"), dead_peer_s=dead_peer_s)
     assert [[value for *_, value in each] for each in given] == [

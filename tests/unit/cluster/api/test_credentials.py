@@ -76,7 +76,7 @@ def service_account(tmp_path: Path) -> Path:
     return tmp_path
 
 
-def kubeconfig(
+def write_kubeconfig(
     path: Path, server: str, cluster: str = "", user: str = "token: t0ken", context: str = ""
 ) -> Path:
     path.write_text(
@@ -212,7 +212,7 @@ async def test_a_renewed_client_certificate_counts_from_the_next_request(tmp_pat
     (tmp_path / "me.key").write_bytes(first.key_pem)
     user = "client-certificate: me.crt, client-key: me.key"
     async with ScriptedServer(who, context) as server:
-        file = kubeconfig(tmp_path / "config", server.url, "certificate-authority: server.crt", user)
+        file = write_kubeconfig(tmp_path / "config", server.url, "certificate-authority: server.crt", user)
         async with ApiClient(kubeconfig_access([file])) as client:
             await client.get("/x", ConfigMap)
             (tmp_path / "me.crt").write_bytes(second.pem)
@@ -231,7 +231,7 @@ async def test_client_certificate_from_data_and_from_files(tmp_path: Path) -> No
         return base64.b64encode(pem).decode()
 
     async with ScriptedServer(greet, server_certificate.server_context(client_ca=me)) as server:
-        inline = kubeconfig(
+        inline = write_kubeconfig(
             tmp_path / "inline",
             server.url,
             f"certificate-authority-data: {data(server_certificate.pem)}",
@@ -243,14 +243,14 @@ async def test_client_certificate_from_data_and_from_files(tmp_path: Path) -> No
         assert access.token is None
         assert await greeting(access) == "hello"
         # Names in a kubeconfig are relative to its directory.
-        files = kubeconfig(
+        files = write_kubeconfig(
             tmp_path / "files",
             server.url,
             "certificate-authority: server.crt",
             "client-certificate: me.crt, client-key: me.key",
         )
         assert await greeting(kubeconfig_access([files])) == "hello"
-        bare = kubeconfig(tmp_path / "bare", server.url, "certificate-authority: server.crt")
+        bare = write_kubeconfig(tmp_path / "bare", server.url, "certificate-authority: server.crt")
         with pytest.raises(UnreachableError):
             await greeting(kubeconfig_access([bare]))
 
@@ -260,12 +260,12 @@ async def test_server_name_and_skipped_verification(tmp_path: Path) -> None:
     certificate = Certificate(tmp_path, "kubernetes", host="")
     ca = "certificate-authority: kubernetes.crt"
     async with ScriptedServer(greet, certificate.server_context()) as server:
-        plain = kubeconfig(tmp_path / "plain", server.url, ca)
+        plain = write_kubeconfig(tmp_path / "plain", server.url, ca)
         with pytest.raises(UnreachableError, match="certificate is refused"):
             await greeting(kubeconfig_access([plain]))
-        named = kubeconfig(tmp_path / "named", server.url, f"{ca}, tls-server-name: kubernetes")
+        named = write_kubeconfig(tmp_path / "named", server.url, f"{ca}, tls-server-name: kubernetes")
         assert await greeting(kubeconfig_access([named])) == "hello"
-        blind = kubeconfig(tmp_path / "blind", server.url, "insecure-skip-tls-verify: true")
+        blind = write_kubeconfig(tmp_path / "blind", server.url, "insecure-skip-tls-verify: true")
         assert await greeting(kubeconfig_access([blind])) == "hello"
 
 
@@ -274,7 +274,7 @@ async def test_token_file(tmp_path: Path) -> None:
     """It wins over a token beside it, which counts while there is no file."""
     certificate = Certificate(tmp_path, "server")
     async with ScriptedServer(greet, certificate.server_context()) as server:
-        file = kubeconfig(
+        file = write_kubeconfig(
             tmp_path / "config",
             server.url + "/",
             "certificate-authority: server.crt",
@@ -294,15 +294,13 @@ async def test_token_file(tmp_path: Path) -> None:
 async def test_no_credentials_over_plain_http(tmp_path: Path, user: str) -> None:
     async with ScriptedServer(greet) as server:
         for url in (server.url, f"127.0.0.1:{server.port}"):
-            assert (
-                await greeting(kubeconfig_access([kubeconfig(tmp_path / "config", url, user=user)]))
-                == "hello"
-            )
+            file = write_kubeconfig(tmp_path / "config", url, user=user)
+            assert await greeting(kubeconfig_access([file])) == "hello"
         assert all("authorization" not in request.headers for request in server.requests)
 
 
 def test_contexts_and_several_files(tmp_path: Path) -> None:
-    one = kubeconfig(tmp_path / "one", "http://198.19.0.1")
+    one = write_kubeconfig(tmp_path / "one", "http://198.19.0.1")
     two = tmp_path / "two"
     two.write_text(
         """
@@ -406,7 +404,7 @@ echo '{{"apiVersion":"client.authentication.k8s.io/v1","kind":"ExecCredential",\
 
     async with ScriptedServer(handler, Certificate(tmp_path, "server").server_context()) as server:
         user = f"exec: {{apiVersion: client.authentication.k8s.io/v1, command: {program}, interactiveMode: Never}}"
-        file = kubeconfig(tmp_path / "config", server.url, "certificate-authority: server.crt", user)
+        file = write_kubeconfig(tmp_path / "config", server.url, "certificate-authority: server.crt", user)
         assert await greeting(kubeconfig_access([file])) == "hello"
         assert [request.headers["authorization"] for request in server.requests] == ["Bearer t1", "Bearer t2"]
 
@@ -429,7 +427,7 @@ def test_login_by_program_that_fails(
     tmp_path: Path, plugin: str, why: str, capfd: pytest.CaptureFixture[str]
 ) -> None:
     user = f"exec: {{apiVersion: client.authentication.k8s.io/v1, {plugin}, interactiveMode: Never}}"
-    file = kubeconfig(tmp_path / "config", "https://127.0.0.1:1", user=user)
+    file = write_kubeconfig(tmp_path / "config", "https://127.0.0.1:1", user=user)
     with pytest.raises(CredentialsError) as caught:
         kubeconfig_access([file])
     assert str(caught.value) == f"{file}: context 'lab': {why}"

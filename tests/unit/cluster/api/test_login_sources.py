@@ -26,7 +26,7 @@ VERIFIED = {"certificate-authority-data": base64.b64encode(ME.pem).decode()}
 
 
 @pytest.fixture
-def kubeconfig(tmp_path):
+def write_kubeconfig(tmp_path):
     def write(cluster=VERIFIED, user=None, **context):
         entries = {
             "current-context": "lab",
@@ -48,8 +48,8 @@ def problem(function, *arguments):
 
 
 @pytest.mark.parametrize(("given", "namespace"), [("here", "here"), (None, "default")])
-def test_the_namespace_is_that_of_the_context(kubeconfig, given, namespace):
-    assert kubeconfig_access([kubeconfig(namespace=given)]).namespace == namespace
+def test_the_namespace_is_that_of_the_context(write_kubeconfig, given, namespace):
+    assert kubeconfig_access([write_kubeconfig(namespace=given)]).namespace == namespace
 
 
 @pytest.mark.parametrize(
@@ -57,23 +57,23 @@ def test_the_namespace_is_that_of_the_context(kubeconfig, given, namespace):
     [(VERIFIED, ssl.CERT_REQUIRED), ({"insecure-skip-tls-verify": True}, ssl.CERT_NONE)],
     ids=["verified", "skipped"],
 )
-def test_the_server_is_verified_unless_the_cluster_says_otherwise(kubeconfig, cluster, mode):
-    (context,) = kubeconfig_access([kubeconfig(cluster)]).tls.contexts()
+def test_the_server_is_verified_unless_the_cluster_says_otherwise(write_kubeconfig, cluster, mode):
+    (context,) = kubeconfig_access([write_kubeconfig(cluster)]).tls.contexts()
     assert context.verify_mode == mode
 
 
-def test_a_password_beside_a_certificate_is_passed_over(kubeconfig):
+def test_a_password_beside_a_certificate_is_passed_over(write_kubeconfig):
     user = {"username": "me", "password": "old", "client-certificate-data": WITH_KEY}
-    assert kubeconfig_access([kubeconfig(user=user)]).token is None
+    assert kubeconfig_access([write_kubeconfig(user=user)]).token is None
 
 
-def test_a_missing_token_file_gives_no_empty_token(kubeconfig, tmp_path):
-    token = kubeconfig_access([kubeconfig(user={"tokenFile": "gone"})]).token
+def test_a_missing_token_file_gives_no_empty_token(write_kubeconfig, tmp_path):
+    token = kubeconfig_access([write_kubeconfig(user={"tokenFile": "gone"})]).token
     assert problem(token.current) == f"{tmp_path}/gone: cannot be read: No such file or directory"
 
 
-def test_an_unknown_context_is_answered_with_those_that_exist(kubeconfig):
-    file = kubeconfig()
+def test_an_unknown_context_is_answered_with_those_that_exist(write_kubeconfig):
+    file = write_kubeconfig()
     assert (
         problem(kubeconfig_access, [file], "lap") == f"{file}: context 'lap' is not defined; there are: lab"
     )
@@ -83,12 +83,12 @@ def test_an_unknown_context_is_answered_with_those_that_exist(kubeconfig):
     ("error", "text"),
     [(yaml.YAMLError("S3cret"), "is not YAML"), (RecursionError(), "is not YAML: is nested too deeply")],
 )
-def test_a_parser_error_without_a_place_names_no_line(kubeconfig, error, text, monkeypatch):
+def test_a_parser_error_without_a_place_names_no_line(write_kubeconfig, error, text, monkeypatch):
     def fail(_):
         raise error
 
     monkeypatch.setattr("cluster.yamlfiles.first_document", fail)
-    file = kubeconfig()
+    file = write_kubeconfig()
     assert problem(kubeconfig_access, [file]) == f"{file}: {text}"
 
 

@@ -39,7 +39,10 @@ class Api:
             await answer.json({"metadata": {"resourceVersion": str(self.revision)}, "items": []})
             return
         if "watch" in request.query:
-            await (self._watches.pop(0) if len(self._watches) > 1 else self._watches[0])(request, answer)
+            step = self._watches[0]
+            if len(self._watches) > 1:
+                del self._watches[0]
+            await step(request, answer)
             return
         limit = int(request.query["limit"])
         start = int(request.query.get("continue", "0"))

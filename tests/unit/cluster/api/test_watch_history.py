@@ -91,7 +91,8 @@ class Follower:
                     assert (old.metadata.resource_version if old else None) == self.told.get(name)
                     self.told[name] = obj.metadata.resource_version
                 case Deleted(obj=obj):
-                    assert self.told.pop(obj.metadata.name) == obj.metadata.resource_version
+                    assert self.told[obj.metadata.name] == obj.metadata.resource_version
+                    del self.told[obj.metadata.name]
                 case RequestPage() | OpenWatch():
                     self._request = output
                 case _:

@@ -38,7 +38,7 @@ class Watcher:
     def versions(self):
         return {obj.metadata.name: int(obj.metadata.resource_version) for obj in self.core.store.values()}
 
-    def request(self):
+    def take_request(self):
         requests = [each for each in self.core.take_outputs() if isinstance(each, RequestPage | OpenWatch)]
         return requests[-1] if requests else None
 
@@ -56,15 +56,18 @@ class Watcher:
         self.now = self.core.next_deadline()
         self.core.handle_timer(self.now)
 
+    def report_server_return(self):
+        self.core.server_returned(self.now)
+
     def fail_and_wait(self, times, error=DOWN):
         for _ in range(times):
             self.fail(error)
             self.wait()
 
-    def steps(self):
+    def run_to_watch(self):
         """Answer every request until a watch is open. Returns the pauses and requests on the way."""
         steps = []
-        while not isinstance(request := self.request(), OpenWatch):
+        while not isinstance(request := self.take_request(), OpenWatch):
             assert len(steps) < 10, steps
             if request is None:
                 steps.append(f"wait {self.pause_s:g}")
@@ -78,7 +81,7 @@ class Watcher:
 
 def watching(names=(), **options):
     watcher = Watcher(names, **options)
-    assert watcher.steps() == "list, watch"
+    assert watcher.run_to_watch() == "list, watch"
     return watcher
 
 
@@ -94,7 +97,7 @@ def watching(names=(), **options):
 def test_an_expired_version_is_known_by_its_code_or_its_reason(code, reason, steps):
     watcher = watching()
     watcher.send(status(code, reason))
-    assert watcher.steps() == steps
+    assert watcher.run_to_watch() == steps
 
 
 @pytest.mark.parametrize(
@@ -109,9 +112,9 @@ def test_an_expired_version_is_known_by_its_code_or_its_reason(code, reason, ste
 def test_a_repeated_error_backs_off_and_lists(error, between, steps):
     watcher = watching()
     watcher.send(error)
-    watcher.steps()
+    watcher.run_to_watch()
     watcher.send(between, error)
-    assert watcher.steps() == steps
+    assert watcher.run_to_watch() == steps
 
 
 @pytest.mark.parametrize("ending", [Watcher.end, Watcher.fail])
@@ -122,12 +125,12 @@ def test_a_repeated_error_backs_off_and_lists(error, between, steps):
 def test_a_watch_of_five_seconds_erases_earlier_failures(ending, lasted_s, pause_s, after_next_error):
     watcher = watching()
     watcher.send(BROKEN)
-    watcher.steps()
+    watcher.run_to_watch()
     watcher.now += lasted_s
     ending(watcher)
-    assert watcher.steps() == f"wait {pause_s}, compare, watch"
+    assert watcher.run_to_watch() == f"wait {pause_s}, compare, watch"
     watcher.send(BROKEN)
-    assert watcher.steps() == after_next_error
+    assert watcher.run_to_watch() == after_next_error
 
 
 def test_a_refused_list_is_no_failure_of_the_version():
@@ -135,9 +138,9 @@ def test_a_refused_list_is_no_failure_of_the_version():
     watcher.send(GONE)
     watcher.wait()
     watcher.fail(FORBIDDEN)
-    watcher.steps()
+    watcher.run_to_watch()
     watcher.send(BROKEN)
-    assert watcher.steps() == "wait 1, compare, watch"
+    assert watcher.run_to_watch() == "wait 1, compare, watch"
 
 
 @pytest.mark.parametrize(
@@ -154,7 +157,7 @@ def test_a_watch_may_end_five_seconds_before_its_timeout(lasted_s, sent, steps):
     watcher.now += lasted_s
     watcher.send(sent)
     watcher.end()
-    assert watcher.steps() == steps
+    assert watcher.run_to_watch() == steps
 
 
 def test_after_the_first_bookmark_every_event_allows_150_seconds_of_silence():
@@ -173,7 +176,7 @@ def test_half_a_line_does_not_spoil_the_next_watch(lasted_s):
     watcher.send(b'{"type":')
     watcher.now += lasted_s
     watcher.end()
-    watcher.steps()
+    watcher.run_to_watch()
     watcher.send(event("ADDED", service("a", 11)))
     assert watcher.versions == {"a": 11}
 
@@ -182,7 +185,7 @@ def test_a_restore_is_suspected_from_a_broken_watch_until_the_comparison():
     watcher = watching()
     watcher.send(BROKEN)
     assert watcher.core.restore_suspected
-    watcher.steps()
+    watcher.run_to_watch()
     assert not watcher.core.restore_suspected
 
 
@@ -198,7 +201,7 @@ def test_an_answer_after_five_seconds_without_one_ends_an_outage(held_s, must_li
 def test_our_version_must_be_a_number_to_precede_the_servers():
     watcher = watching()
     watcher.send(event("BOOKMARK", {"metadata": {"resourceVersion": "x"}}), BROKEN)
-    assert watcher.steps() == "wait 0.5, compare, wait 5, list, watch"
+    assert watcher.run_to_watch() == "wait 0.5, compare, wait 5, list, watch"
 
 
 def test_the_callers_backoff_is_used_and_no_timer_runs_during_a_request():
@@ -209,44 +212,43 @@ def test_the_callers_backoff_is_used_and_no_timer_runs_during_a_request():
     assert watcher.core.next_deadline() is None
 
 
-def pause_once_the_server_is_back(watcher):
-    watcher.core.server_returned(watcher.now)
-    return watcher.pause_s
-
-
 @pytest.mark.parametrize(("error", "pause_s"), [(DOWN, 5), (ApiError(503, "", "m"), 5), (FORBIDDEN, 20)])
 def test_the_servers_return_does_not_shorten_the_pause_after_a_refusal(error, pause_s):
     watcher = Watcher()
     watcher.fail_and_wait(6, error)
     watcher.fail(error)
-    assert pause_once_the_server_is_back(watcher) == pause_s
+    watcher.report_server_return()
+    assert watcher.pause_s == pause_s
 
 
 def test_the_servers_return_shortens_one_pause_only():
     watcher = Watcher()
     watcher.fail_and_wait(6)
     watcher.fail()
-    assert pause_once_the_server_is_back(watcher) == 5
+    watcher.report_server_return()
+    assert watcher.pause_s == 5
     watcher.wait()
     watcher.fail(FORBIDDEN)
-    assert pause_once_the_server_is_back(watcher) == 20
+    watcher.report_server_return()
+    assert watcher.pause_s == 20
 
 
 def test_the_servers_return_is_no_news_after_a_watch_has_opened():
     watcher = Watcher()
     watcher.fail_and_wait(6)
-    watcher.steps()
+    watcher.run_to_watch()
     watcher.send(BROKEN)
-    assert pause_once_the_server_is_back(watcher) == 20
+    watcher.report_server_return()
+    assert watcher.pause_s == 20
 
 
 @pytest.mark.parametrize(("fitting", "asked"), [(0, 20), (3, 3), (21, 20)])
 def test_large_objects_make_the_next_page_smaller_until_the_list_starts_over(fitting, asked):
     watcher = Watcher(limit=20)
     watcher.core.receive_page(Page([], "10", "more", next_limit=fitting), watcher.now)
-    assert watcher.request() == RequestPage(asked, "more")
+    assert watcher.take_request() == RequestPage(asked, "more")
     watcher.fail_and_wait(1, FORBIDDEN)
-    assert watcher.request() == RequestPage(20, "")
+    assert watcher.take_request() == RequestPage(20, "")
 
 
 def test_only_the_later_pages_have_a_backoff_of_their_own():
@@ -254,7 +256,7 @@ def test_only_the_later_pages_have_a_backoff_of_their_own():
     watcher.fail_and_wait(2)
     watcher.core.receive_page(page(10, more="more"), watcher.now)
     watcher.fail()
-    assert watcher.steps() == "wait 0.5, list, watch"
+    assert watcher.run_to_watch() == "wait 0.5, list, watch"
     watcher.send(BROKEN)
     assert watcher.pause_s == 2
 
@@ -264,7 +266,7 @@ def test_the_objects_of_a_list_without_a_version_are_discarded():
     watcher.core.take_outputs()
     watcher.core.receive_page(Page(page(10, service("stray", 1)).items), watcher.now)
     assert watcher.core.take_outputs() == [Trouble("list: the answer has no metadata.resourceVersion", 0.5)]
-    watcher.steps()
+    watcher.run_to_watch()
     assert watcher.versions == {"a": 1}
 
 
@@ -277,19 +279,20 @@ def large():
 def test_every_list_of_a_large_cluster_waits_for_its_turn(large):
     for version in (11, 12):
         large.send(bookmark(version), GONE)
-        assert large.steps() == "wait 6, list, watch"
+        assert large.run_to_watch() == "wait 6, list, watch"
 
 
 def test_the_wait_for_a_turn_begins_when_the_server_answers(large):
     large.fail_and_wait(2)
     large.fail()
-    assert large.steps() == "wait 2, compare, wait 6, list, watch"
+    assert large.run_to_watch() == "wait 2, compare, wait 6, list, watch"
 
 
 def test_the_servers_return_does_not_shorten_the_wait_for_a_turn(large):
     large.fail_and_wait(3)
     large.core.receive_page(page(10), large.now)
-    assert pause_once_the_server_is_back(large) == 6
+    large.report_server_return()
+    assert large.pause_s == 6
 
 
 @pytest.mark.parametrize(
@@ -301,7 +304,7 @@ def test_a_failure_costs_the_turn_only_before_the_first_page(large, pages, steps
     for _ in range(pages):
         large.core.receive_page(page(10, more="more"), large.now)
     large.fail()
-    assert large.steps() == steps
+    assert large.run_to_watch() == steps
 
 
 def test_an_object_that_the_reader_no_longer_wants_is_deleted():
@@ -341,7 +344,7 @@ def test_a_whole_list_overrules_a_partial_one_that_began_before():
     watcher = watching("a")
     part = watcher.core.begin_part()
     watcher.send(GONE)
-    watcher.steps()
+    watcher.run_to_watch()
     end_part(watcher, part, b=2)
     assert watcher.versions == {"a": 1}
 

@@ -33,7 +33,7 @@ def started(copy, *live, using=None, of_class=None, lb_class=""):
     return made
 
 
-def applied(made):
+def update_config(made):
     return applicable(made.update_reading().found)
 
 
@@ -55,17 +55,17 @@ def test_a_start_has_the_last_valid_pools_and_the_live_error(live):
 
 
 def test_valid_live_objects_count_at_the_start_and_afterwards():
-    assert applied(started(stored(A, ALL), B, ALL)) == config(B, ALL)
+    assert update_config(started(stored(A, ALL), B, ALL)) == config(B, ALL)
     made = started(stored(A, ALL), A, B, ALL, OVERLAP)
-    assert applied(made) == config(A, ALL)
+    assert update_config(made) == config(A, ALL)
     made.set_resource(POOL, "0", None)
-    assert applied(made) == config(A, B, ALL)
-    assert applied(sources(OVERLAP, into=made)) is None, "it keeps its own, which is later"
+    assert update_config(made) == config(A, B, ALL)
+    assert update_config(sources(OVERLAP, into=made)) is None, "it keeps its own, which is later"
 
 
 def test_only_objects_whose_uid_still_exists_count():
     own = with_uid(l2("ipAddressPools: [b]", "b"))
-    assert applied(started(stored(A, B, ALL, own), A, ALL, OVERLAP)) == config(A, ALL)
+    assert update_config(started(stored(A, B, ALL, own), A, ALL, OVERLAP)) == config(A, ALL)
     reinstalled = [with_uid(each, "anew") for each in (A, ALL, OVERLAP)]
     assert started(stored(A, ALL), *reinstalled).update_reading() == sources(*reinstalled).update_reading()
 
@@ -106,7 +106,7 @@ def test_a_copy_from_before_a_rollback_changes_nothing(copy, live):
 @pytest.mark.parametrize("b", [B, with_uid(pool(name="b", addresses="x"))], ids=["valid", "invalid"])
 def test_a_renamed_pool_in_use_makes_the_copy_only_a_fallback(b):
     given = stored(A, B, ALL), with_uid(pool(name="a2", addresses="198.18.1.0/244")), b, ALL
-    assert applied(started(*given)) is not None
+    assert update_config(started(*given)) is not None
     made = started(*given, using="198.18.1.5")
     other = {
         "spec": {"type": "LoadBalancer"},
@@ -120,8 +120,8 @@ def test_a_renamed_pool_in_use_makes_the_copy_only_a_fallback(b):
 
 def test_only_services_of_the_own_class_show_that_a_copy_is_outdated():
     given = stored(B, ALL), A, B, ALL, OVERLAP
-    assert applied(started(*given, using="198.18.1.200", of_class="x")) == config(B, ALL)
-    assert applied(started(*given, using="198.18.1.200", of_class="x", lb_class="x")) is None
+    assert update_config(started(*given, using="198.18.1.200", of_class="x")) == config(B, ALL)
+    assert update_config(started(*given, using="198.18.1.200", of_class="x", lb_class="x")) is None
 
 
 @pytest.mark.parametrize(
@@ -133,15 +133,17 @@ def test_only_services_of_the_own_class_show_that_a_copy_is_outdated():
     ],
 )
 def test_a_pool_that_has_withdrawn_addresses_is_announced_but_assigns_none(now, assigns):
-    found = applied(started(stored(A, ALL), with_uid(now), ALL, OVERLAP)).pool_of(ip_address("198.18.1.200"))
+    found = update_config(started(stored(A, ALL), with_uid(now), ALL, OVERLAP)).pool_of(
+        ip_address("198.18.1.200")
+    )
     assert (found.protocols, found.auto_assign) == ({"layer2"}, assigns)
 
 
 def test_bgp_follows_its_live_objects():
     made = started(stored(A), with_uid(pool(addresses="198.18.1.0/24, x")), peer(), bgp("localPref: 7"))
-    assert applied(made) == config(A, peer(), bgp("localPref: 7"))
-    before = applied(made)
-    after = applied(sources(peer("bfdProfile: later"), bgp("communities: [later]"), into=made))
+    assert update_config(made) == config(A, peer(), bgp("localPref: 7"))
+    before = update_config(made)
+    after = update_config(sources(peer("bfdProfile: later"), bgp("communities: [later]"), into=made))
     assert (after.pools, after.peers) == (before.pools, before.peers)
 
 
@@ -209,14 +211,14 @@ def test_a_running_process_keeps_the_last_good_value_of_an_annotation(make, key,
         assert (after.found.pools, after.found.peers) == (before.found.pools, before.found.peers)
         assert len(after.found.ignored) == 1
         assert after.valid == before.valid, "the stored copy keeps it too"
-    assert applied(sources(make(), into=made)) == config(*plain)
-    assert applied(sources(make(annotations={key: bad}), into=made)).pools == config(*plain).pools
+    assert update_config(sources(make(), into=made)) == config(*plain)
+    assert update_config(sources(make(annotations={key: bad}), into=made)).pools == config(*plain).pools
 
 
 def test_a_running_process_keeps_the_last_good_next_hops_of_a_config_map():
     made = Sources()
 
-    def read(text):
+    def set_hops_and_read(text):
         tree = {
             "metadata": {"annotations": {"vipring.io/next-hops": text}},
             "data": {"config": "peers: [{my-asn: 64512, peer-asn: 64500, peer-address: 198.18.0.1}]"},
@@ -224,9 +226,9 @@ def test_a_running_process_keeps_the_last_good_next_hops_of_a_config_map():
         made.set_config_map(msgspec.convert(tree, ConfigMap))
         return made.update_reading().found
 
-    before = read(HOPS)
+    before = set_hops_and_read(HOPS)
     assert before.peers[0].next_hops is not None
     for text in (f"{HOPS}, 198.18.0.11", "x"):
-        after = read(text)
+        after = set_hops_and_read(text)
         assert (after.peers, len(after.ignored)) == (before.peers, 1)
-    assert read("").peers[0].next_hops is None
+    assert set_hops_and_read("").peers[0].next_hops is None
