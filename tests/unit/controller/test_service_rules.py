@@ -49,7 +49,7 @@ def parsed(*texts):
     return tuple(map(ip_address, texts))
 
 
-def started(web, allocator):
+def reassert_current(web, allocator):
     current = current_addresses(web)
     reassert(web, current, allocator)
     return current
@@ -73,7 +73,8 @@ def started(web, allocator):
     ],
 )
 def test_a_service_moves_or_returns_only_to_addresses_that_it_can_have(allocator, web, former, expected):
-    outcome = converge(web, started(web, allocator), allocator, parsed(*former))
+    current = reassert_current(web, allocator)
+    outcome = converge(web, current, allocator, parsed(*former))
     assert outcome.addresses == allocator.addresses_of("default/web") == parsed(*expected)
     lost = {fact.fields["ip"] for fact in outcome.facts if fact.name == "clearAssignment"}
     assert lost.isdisjoint(expected)
@@ -93,7 +94,8 @@ def test_a_refused_request_for_two_addresses_names_the_holder_of_the_second(allo
     ],
 )
 def test_at_the_start_a_service_holds_only_what_its_type_and_families_allow(allocator, web, held, rests):
-    assert settled(web, started(web, allocator), allocator) == rests
+    current = reassert_current(web, allocator)
+    assert settled(web, current, allocator) == rests
     assert allocator.addresses_of("default/web") == parsed(*held)
 
 

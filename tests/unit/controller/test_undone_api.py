@@ -45,7 +45,7 @@ def intercept(monkeypatch, instead):
     return calls
 
 
-async def complaint(bench):
+async def wait_for_complaint(bench):
     """The message of the Event `foreignStatus`, once there is one."""
     found = []
 
@@ -66,7 +66,7 @@ async def test_an_annotation_that_is_removed_again_and_again_gets_a_pause_and_an
         for _ in range(1 + FREE):
             await until(annotated)
             await bench.admin.patch(WEB, {"metadata": {"annotations": {FROM_POOL: None}}}, msgspec.Raw)
-        assert FROM_POOL in await complaint(bench)
+        assert FROM_POOL in await wait_for_complaint(bench)
         assert (bench.status_writes(), await bench.addresses()) == (1 + FREE, SERVED)
 
 
@@ -79,7 +79,8 @@ async def test_a_write_that_a_webhook_strips_counts_as_undone(bench, monkeypatch
 
     calls = intercept(monkeypatch, strip)
     async with controller(bench):
-        assert ("empties the status" if stripped == "status" else FROM_POOL) in await complaint(bench)
+        complaint = await wait_for_complaint(bench)
+        assert ("empties the status" if stripped == "status" else FROM_POOL) in complaint
     assert 1 < len(calls) <= 1 + FREE
     assert {each.ip for _, ingress, _ in calls for each in ingress} == {*SERVED["web"]}
 

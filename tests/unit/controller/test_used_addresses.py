@@ -225,15 +225,15 @@ def listing_a(number, port="TCP/81", **more):
 def test_many_users_of_an_address_cost_a_bounded_number_of_looks():
     server = Server(LAN, service("holder", ingress=[A]), *map(listing_a, range(4 * EXAMINED)))
 
-    def looks(changed):
+    def put_and_list_looks(changed):
         server.steps.clear()
         server.put(changed)
         return [step.service.metadata.name for step in server.steps]
 
-    assert looks(listing_a(0, labels={"edited": "yes"})) == ["u000"]
-    assert looks(listing_a(0, "TCP/82")) == ["u000", "holder"]
-    assert looks(listing_a(EXAMINED, "TCP/80")) == [f"u{EXAMINED:03}"]
-    assert len(looks(server["holder"])) == 1 + EXAMINED
+    assert put_and_list_looks(listing_a(0, labels={"edited": "yes"})) == ["u000"]
+    assert put_and_list_looks(listing_a(0, "TCP/82")) == ["u000", "holder"]
+    assert put_and_list_looks(listing_a(EXAMINED, "TCP/80")) == [f"u{EXAMINED:03}"]
+    assert len(put_and_list_looks(server["holder"])) == 1 + EXAMINED
     assert server.core.warnings == {}
     server.delete("u000")
     assert set(server.core.warnings) == {"default/holder", f"default/u{EXAMINED:03}"}

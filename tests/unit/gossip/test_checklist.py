@@ -38,7 +38,7 @@ MAPPED = bytes(10) + b"\xff\xff" + address(10)
 B = Endpoint("198.18.0.10", PORT)
 
 
-def accepted(bench: Bench, data: bytes) -> list[Output]:
+def receive_on_stream(bench: Bench, data: bytes) -> list[Output]:
     """What a stream that a peer opens brings about."""
     stream = bench.node.accept_stream(source=SOURCE, now=bench.now)
     assert stream is not None
@@ -64,7 +64,7 @@ def test_a_member_begins_at_incarnation_1_with_the_six_versions_of_its_ring(
     config: SwimConfig, vsn: str
 ) -> None:
     bench = Bench(config)
-    mine = table(accepted(bench, encode_push_pull([], join=True)))["me"]
+    mine = table(receive_on_stream(bench, encode_push_pull([], join=True)))["me"]
     assert (mine.incarnation, mine.vsn.hex()) == (1, vsn)
     bench.hear(alive("b", 10, vsn=bytes.fromhex(vsn)))
     assert [(m.incarnation, m.vsn.hex()) for m in bench.said("me") if isinstance(m, Alive)][:1] == [(1, vsn)]
@@ -78,7 +78,7 @@ def test_our_address_has_one_form_and_those_of_others_stay_as_they_came() -> Non
     message = Alive(1, "b", MAPPED, PORT, b"", VSN)
     bench.hear(message, alive("c", 11))
     assert message in bench.said("b")
-    pushed = table(accepted(bench, encode_push_pull([], join=True)))
+    pushed = table(receive_on_stream(bench, encode_push_pull([], join=True)))
     assert {name: pushed[name].addr for name in ("me", "b", "c")} == {
         "me": address(1),
         "b": MAPPED,
@@ -125,7 +125,7 @@ def test_an_ack_goes_where_the_ping_says_if_it_says_both(addr: bytes, port: int,
 def test_pings_are_answered_at_once_by_udp_and_tcp_and_passed_on_for_strangers() -> None:
     bench = Bench()
     assert Ack(1) in [m for _, m in bench.messages(bench.hear(Ping(1, "me")))]
-    (written,) = of(WriteStream, accepted(bench, encode(Ping(2, "me"))))
+    (written,) = of(WriteStream, receive_on_stream(bench, encode(Ping(2, "me"))))
     assert written.data == encode(Ack(2))
     outputs = bench.hear(IndirectPing(3, address(60), 999, "far", True))
     assert [to for to, m in bench.messages(outputs) if isinstance(m, Ping)] == [Endpoint("198.18.0.60", 999)]
@@ -141,7 +141,7 @@ def heard(*messages: Struct) -> Callable[[Bench], list[Output]]:
 
 def pushed(kind: int, meta: bytes = b"") -> Callable[[Bench], list[Output]]:
     mine = NodeState("me", address(1), PORT, meta, 7, kind, VSN)
-    return lambda bench: accepted(bench, encode_push_pull([mine], join=False))
+    return lambda bench: receive_on_stream(bench, encode_push_pull([mine], join=False))
 
 
 @pytest.mark.parametrize(
@@ -262,7 +262,7 @@ def test_who_dials_speaks_first_and_who_is_dialled_reads_all_before_it_answers()
 def test_the_dead_and_those_who_left_are_told_of_with_all_their_versions() -> None:
     bench = Bench(members=["b", "c", "d"])
     bench.hear(Suspect(1, "b", "x"), Dead(1, "c", "x"), Dead(1, "d", "d"))
-    pushed = table(accepted(bench, encode_push_pull([], join=True)))
+    pushed = table(receive_on_stream(bench, encode_push_pull([], join=True)))
     assert {name: (state.state, state.vsn) for name, state in pushed.items()} == {
         "me": (0, VSN),
         "b": (1, VSN),
@@ -284,7 +284,7 @@ def test_a_pushed_death_is_hearsay_but_a_pushed_goodbye_is_not(
     kind: int, incarnation: int, becomes: MemberState
 ) -> None:
     bench = Bench(members=["b"])
-    accepted(bench, encode_push_pull([state("b", 10, kind, incarnation)], join=False))
+    receive_on_stream(bench, encode_push_pull([state("b", 10, kind, incarnation)], join=False))
     view = bench.node.members()["b"]
     assert (view.state, view.incarnation) == (becomes, incarnation)
 
@@ -332,9 +332,9 @@ def test_after_the_goodbye_it_answers_on() -> None:
     assert Dead(1, "me", "me") in bench.said("me")
     assert bench.node.members()["me"].state is MemberState.LEFT
     assert (SOURCE, Ack(1)) in bench.messages(bench.hear(Ping(1, "me")))
-    (written,) = of(WriteStream, accepted(bench, encode(Ping(2, "me"))))
+    (written,) = of(WriteStream, receive_on_stream(bench, encode(Ping(2, "me"))))
     assert written.data == encode(Ack(2))
     outputs = bench.hear(IndirectPing(3, address(60), 999, "far"))
     (seq,) = [m.seq for _, m in bench.messages(outputs) if isinstance(m, Ping)]
     assert (SOURCE, Ack(3)) in bench.messages(bench.hear(Ack(seq)))
-    assert table(accepted(bench, encode_push_pull([], join=False)))["me"].state == MemberState.LEFT
+    assert table(receive_on_stream(bench, encode_push_pull([], join=False)))["me"].state == MemberState.LEFT

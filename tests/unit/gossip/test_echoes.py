@@ -6,15 +6,15 @@ from gossip.fastlane.echoes import _FILTERED_SCORE, _GAP_WEIGHT, _LOSS_WEIGHT, _
 from gossip.fastlane.watch import Watch
 
 
-def asked(watch: Watch, nonce: bytes, now: float) -> bool:
+def send_echo(watch: Watch, nonce: bytes, now: float) -> bool:
     watch.record_heartbeat(now, signed=False)
     return watch.echoes.send(nonce, now)
 
 
 def test_only_the_latest_nonce_answers_a_heartbeat():
     watch = Watch("a")
-    asked(watch, b"first", 1.0)
-    asked(watch, b"second", 1.1)
+    send_echo(watch, b"first", 1.0)
+    send_echo(watch, b"second", 1.1)
     for wrong in (b"first", b"", b"second "):
         watch.record_echo(wrong)
         assert watch.unanswered
@@ -25,7 +25,7 @@ def test_only_the_latest_nonce_answers_a_heartbeat():
 
 def test_an_echo_ends_no_doubt_and_answers_no_signed_ping():
     watch = Watch("a")
-    asked(watch, b"nonce", 1.0)
+    send_echo(watch, b"nonce", 1.0)
     watch.record_heartbeat(1.0, signed=True)
     watch.record_miss(1.1, proven=True)
     watch.record_echo(b"nonce")
@@ -37,7 +37,7 @@ def test_a_filtering_member_gets_ten_echoes_a_minute_at_most():
     sent = 0
     for tick in range(6000):
         watch.echoes.count(tick / 10, signed_answered=True)
-        sent += asked(watch, b"nonce", tick / 10)
+        sent += send_echo(watch, b"nonce", tick / 10)
         assert not watch.echoes.reliable
     assert watch.echoes.filtered
     assert 10 <= sent <= 100
@@ -46,7 +46,7 @@ def test_a_filtering_member_gets_ten_echoes_a_minute_at_most():
 def test_a_long_silence_of_both_kinds_shows_no_filter():
     watch = Watch("a")
     for tick in range(100):
-        assert asked(watch, b"nonce", tick / 10)
+        assert send_echo(watch, b"nonce", tick / 10)
         watch.echoes.count(tick / 10, signed_answered=False)
     assert not watch.echoes.filtered
 

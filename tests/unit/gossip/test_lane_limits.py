@@ -116,7 +116,7 @@ def test_the_next_in_the_circle_are_asked_and_each_watcher_begins_elsewhere(plac
     ends = {name: at(number) for number, name in enumerate(NAMES, 10)}
     made = bench(*NAMES)
 
-    def living(seconds: float, silent: set[str]) -> list[Output]:
+    def live_watched(seconds: float, silent: set[str]) -> list[Output]:
         """Our own watchers ask us all the while."""
         outputs: list[Output] = []
         for _ in range(round(seconds / PACE_S * 2)):
@@ -126,8 +126,8 @@ def test_the_next_in_the_circle_are_asked_and_each_watcher_begins_elsewhere(plac
             outputs += live(made, PACE_S / 2, silent, wire=SILENT)
         return outputs
 
-    living(1.0, set())
-    outputs = living(0.6, {victim})
+    live_watched(1.0, set())
+    outputs = live_watched(0.6, {victim})
     assert of(MemberSuspect, outputs)
     assert not of(MemberDead, outputs)
     alone = [made.messages([datagram]) for datagram in of(SendDatagram, outputs)]

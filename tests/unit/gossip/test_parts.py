@@ -103,7 +103,8 @@ def test_timers_fire_in_order_and_forget_what_was_moved() -> None:
     timers.set(first, 2.0)
     assert timers.next() == 2.0
     assert timers.pop(1.9) is None
-    assert timers.pop(10.0) == (first, 2.0)
+    fired = timers.pop(10.0)
+    assert fired == (first, 2.0)
     timers.cancel(second)
     assert timers.pop(10.0) is None
     assert timers.next() is None

@@ -323,7 +323,7 @@ def test_the_ping_of_a_member_held_for_dead_starts_an_exchange_of_state() -> Non
     assert len(of(OpenStream, bench.hear(ping, source=Endpoint("198.18.0.10", PORT)))) == 1
 
 
-def purposes_after_join(bench: Bench, answer: bytes | None) -> list[StreamPurpose]:
+def join_and_list_purposes(bench: Bench, answer: bytes | None) -> list[StreamPurpose]:
     """The streams of the two seconds after a join that was answered, or refused."""
     (number,) = bench.node.join([("198.18.0.10", PORT)], now=bench.now)
     if answer is None:
@@ -336,11 +336,11 @@ def purposes_after_join(bench: Bench, answer: bytes | None) -> list[StreamPurpos
 
 def test_a_join_is_followed_by_another_exchange_soon() -> None:
     answer = encode_push_pull([state("b", 10)], join=True)
-    assert purposes_after_join(Bench(members=["b"]), answer) == [StreamPurpose.SYNC]
+    assert join_and_list_purposes(Bench(members=["b"]), answer) == [StreamPurpose.SYNC]
 
 
 def test_a_refused_join_is_not() -> None:
-    assert purposes_after_join(Bench(members=["b"]), None) == []
+    assert join_and_list_purposes(Bench(members=["b"]), None) == []
 
 
 @pytest.mark.parametrize("delay_s", [0.2, 0.7])

@@ -61,7 +61,8 @@ def test_the_slot_moves_behind_the_monitors_and_rests_two_periods_later(first, o
 def test_only_heartbeats_that_others_cover_are_skipped(settings, behind, monitors, spare):
     slots = HeartbeatSlots(FastLaneConfig(**settings))
     assert not slots.spare_ticks
-    assert play(slots, [27 - behind, 30 - behind], follow=False, monitors=monitors)[30] == spare
+    signed = play(slots, [27 - behind, 30 - behind], follow=False, monitors=monitors)
+    assert signed[30] == spare
     for ahead in (1, 2, 3):
         assert slots.awake_at(clock(33 + ahead)) - clock(33) == pytest.approx(
             (ahead > spare) * ahead * PACE_S, abs=1e-6

@@ -23,7 +23,7 @@ SERF = replace(
 )
 
 
-def reached(bench: Bench, payload: bytes) -> set[str]:
+def broadcast_and_list_hosts(bench: Bench, payload: bytes) -> set[str]:
     """The hosts that get a message by the next gossip; then it is gossiped no more."""
     bench.node.broadcast_user(payload, now=bench.now)
     outputs = bench.wait_answered(0.2)
@@ -38,10 +38,10 @@ def test_the_dead_get_gossip_for_a_time_and_who_left_gets_none() -> None:
     bench.hear(Suspect(1, "n1", "x"), Dead(1, "n2", "x"), Dead(1, "n3", "n3"))
     bench.wait_answered(1.0)
     everyone = {f"198.18.0.{number}" for number in range(10, 70)}
-    assert reached(bench, b"soon") == everyone - {"198.18.0.13"}
+    assert broadcast_and_list_hosts(bench, b"soon") == everyone - {"198.18.0.13"}
     bench.wait_answered(2.8)
-    assert reached(bench, b"within the time") == everyone - {"198.18.0.13"}
-    assert reached(bench, b"after it") == everyone - {"198.18.0.12", "198.18.0.13"}
+    assert broadcast_and_list_hosts(bench, b"within the time") == everyone - {"198.18.0.13"}
+    assert broadcast_and_list_hosts(bench, b"after it") == everyone - {"198.18.0.12", "198.18.0.13"}
     assert {"n2", "n3"} <= set(bench.node.members()), "neither was forgotten yet"
 
 

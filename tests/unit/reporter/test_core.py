@@ -33,10 +33,10 @@ from tests.unit.reporter.core_bench import MARKED, RESTORED, Bench
 @pytest.fixture
 def bench():
     """n3 has just been declared dead."""
-    return reported(Bench(), "n3")
+    return cut_until_reported(Bench(), "n3")
 
 
-def reported(bench, *nodes):
+def cut_until_reported(bench, *nodes):
     assert bench.start().cut(*nodes).run(1, lambda: bench.seen(Reported))
     return bench
 
@@ -111,7 +111,8 @@ def test_writes_wait_until_each_watch_has_caught_up(bench, kind):
     assert not bench.write()
     began = bench.now
     bench.core.set_watching(kind, True, began)
-    assert (bench.write().pods, bench.now) == ({"p3"}, began + CATCH_UP_S)
+    write = bench.write()
+    assert (write.pods, bench.now) == ({"p3"}, began + CATCH_UP_S)
 
 
 CHANGES = {
@@ -130,7 +131,7 @@ CHANGES = {
 @pytest.mark.parametrize(("change", "decision"), CHANGES.values(), ids=CHANGES)
 @pytest.mark.parametrize("fields", [{}, MARKED], ids=["pod", "slice"])
 def test_a_write_is_repeated_only_if_it_would_be_sent_now(bench, fields, change, decision):
-    unsent = reported(Bench(), "n3")
+    unsent = cut_until_reported(Bench(), "n3")
     for each in bench, unsent:
         each.add_slice("t", "p1", "p3")
         each.change("p3", **fields)
@@ -169,7 +170,7 @@ def test_a_return_is_told_after_the_answer_to_its_last_removal(bench):
 def test_a_mark_from_before_the_death_returns_after_a_pause_if_a_reporter_removes_it():
     bench = Bench()
     bench.change("p3", **MARKED)
-    reported(bench, "n3").change("p3", **RESTORED, unmarked=True)
+    cut_until_reported(bench, "n3").change("p3", **RESTORED, unmarked=True)
     assert not bench.write(PAUSE_S[0] - FAST_S)
     assert bench.write().kind == "pod"
 
@@ -184,7 +185,7 @@ def test_the_endpoints_of_a_marked_pod_do_not_wait_for_sticky_sessions(bench):
 def test_replicas_mark_in_different_orders():
     orders = set()
     for seed in range(3):
-        bench = reported(Bench(seed=seed), "n3")
+        bench = cut_until_reported(Bench(seed=seed), "n3")
         bench.add_slice("t", "p1", *(bench.add_pod(name, "n3") for name in "abcdefgh"))
         orders.add(tuple(drain(bench)))
     assert len(orders) == 3
@@ -264,7 +265,7 @@ def test_a_namespace_without_work_is_planned_again_when_it_changes(name):
     bench = Bench()
     bench.add_slice("only", bench.add_pod("last", "n3"))
     before = bench.stored[name]
-    reported(bench, "n3").delete(name)
+    cut_until_reported(bench, "n3").delete(name)
     assert not bench.core.take_write(bench.now)
     bench.change("n2")
     bench.run(0)
@@ -276,7 +277,7 @@ def test_a_namespace_without_work_is_planned_again_when_it_changes(name):
 
 
 def test_a_namespace_without_work_is_planned_again_when_another_node_dies():
-    bench = reported(Bench(5), "n3")
+    bench = cut_until_reported(Bench(5), "n3")
     assert drain(bench) == [("pod", "p3")]
     bench.cut("n3", "n4").run(2 * FAST_S)
     assert bench.write(REPLAN_S / 2).node == "n4"
@@ -288,7 +289,8 @@ def test_two_nodes_with_two_namespaces_and_services_leave_and_return_together():
     for name in "tu":
         bench.add_slice(name, *pods, bench.add_pod("c", "n1", "e"))
     marks = [("pod", name) for name in ("a", "b", "p3", "p4")]
-    assert len(reported(bench, "n3", "n4").seen(Reported)) == bench.core.report_count == 2
+    cut_until_reported(bench, "n3", "n4")
+    assert len(bench.seen(Reported)) == bench.core.report_count == 2
     assert sorted(drain(bench)) == marks
     for _, name in marks:
         bench.change(name, **MARKED)
@@ -309,7 +311,7 @@ def test_two_nodes_with_two_namespaces_and_services_leave_and_return_together():
 
 
 def test_of_two_nodes_the_pod_is_marked_after_all_its_endpoints():
-    bench = reported(Bench(2), "n2")
+    bench = cut_until_reported(Bench(2), "n2")
     bench.add_slice("t", "p1", "p2", states=bytes([1, 0]))
     assert drain(bench) == [("slice", "p2")]
     bench.change("s", states=bytes([1, 0]))
@@ -330,7 +332,8 @@ def test_a_report_counts_the_serving_pods_and_its_marks():
     bench.run(1, lambda: bench.seen(Reported))
     (news,) = bench.seen(Reported)
     began = bench.now
-    assert (news.pods, news.endpoints, drain(bench)) == (3, 4, [("pod", "p3")])
+    assert (news.pods, news.endpoints) == (3, 4)
+    assert drain(bench) == [("pod", "p3")]
     bench.run(QUIET_S / 2)
     bench.change("p3", **MARKED)
     bench.run(QUIET_S - FAST_S)
@@ -363,12 +366,13 @@ def test_the_end_of_a_report_is_told_at_once_with_its_marks(bench, marks):
     ],
 )
 def test_only_the_other_replicas_dissent_stops_the_marks(size, changes, overruled):
-    bench = reported(Bench(size), "n2")
+    bench = cut_until_reported(Bench(size), "n2")
     bench.add_pod("job", "n1")
     bench.add_slice("t", "p1", bench.add_pod("next", "n2"))
     for name, fields in changes:
         bench.change(name, **fields)
-    assert any("next" in each for each in drain(bench)) != overruled
+    writes = drain(bench)
+    assert any("next" in write for write in writes) != overruled
     bench.run(QUIET_S - FAST_S)
     bench.run(3 * FAST_S)
     assert bench.seen(Ended) == [Ended("n2", Ending.OVERRULED)] * overruled

@@ -6,6 +6,7 @@ The simulation has a shell of its own. These tests show that reporter/main.py ca
 import socket
 import time
 from collections import Counter
+from functools import partial
 from typing import get_args
 from unittest.mock import ANY, Mock
 
@@ -49,6 +50,12 @@ async def empty_cluster(request, answer):
         await answer.json({"metadata": {"resourceVersion": "1"}, "items": []})
 
 
+def take_added(added, _now):
+    if not added:
+        return None
+    return added.pop()
+
+
 class Bench:
     """A reporter whose real core also gives the commands that a test adds. An empty cluster causes none."""
 
@@ -62,15 +69,15 @@ class Bench:
         self.core = core
         self.outputs = []
         self.writes = {"take_write": [], "take_publication": []}
-        core.take_outputs = lambda real=core.take_outputs: [*real(), *self._added_outputs()]
+        core.take_outputs = lambda real=core.take_outputs: [*real(), *self._take_added_outputs()]
         for name, added in self.writes.items():
-            setattr(core, name, lambda _now, added=added: added.pop() if added else None)
+            setattr(core, name, partial(take_added, added))
         core.next_deadline = lambda: time.monotonic() + 0.01
         core.receive_answer = Mock()
         core.receive_member_list = Mock()
         core.ask_failed = Mock()
 
-    def _added_outputs(self):
+    def _take_added_outputs(self):
         taken = self.outputs
         self.outputs = []
         return taken

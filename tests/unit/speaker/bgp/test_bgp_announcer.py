@@ -72,18 +72,21 @@ def test_a_batch_opens_and_closes_sessions_without_a_tick():
     stage = Stage(peers=())
     edge = NodeSelector(match_expressions=(LabelRequirement("edge", "Exists"),))
 
-    def sessions():
+    def apply_batch():
         stage.bgp.apply_decisions(stage.decider.take(1.0))
-        return list(stage.bgp.routers)
 
     stage.decider.set_config(replace(CONFIG, peers=(ONE, replace(TWO, node_selectors=(edge,)))))
-    assert sessions() == [key_of(ONE)]
+    apply_batch()
+    assert list(stage.bgp.routers) == [key_of(ONE)]
     stage.decider.set_node(labelled("n1", edge="yes"))
-    assert sessions() == [key_of(ONE), key_of(TWO)]
+    apply_batch()
+    assert list(stage.bgp.routers) == [key_of(ONE), key_of(TWO)]
     stage.decider.remove_node("n1")
-    assert sessions() == [key_of(ONE)]
+    apply_batch()
+    assert list(stage.bgp.routers) == [key_of(ONE)]
     stage.decider.set_config(CONFIG)
-    assert sessions() == []
+    apply_batch()
+    assert list(stage.bgp.routers) == []
 
 
 def test_an_unchanged_session_goes_on_under_another_configuration():

@@ -17,10 +17,13 @@ from tests.unit.speaker.bgp.builders import VIP, decider, labelled, replace_cond
 from tests.unit.speaker.builders import CONFIG, node, piece, service
 
 
-def announced(made):
-    """Whether this node announces the address once all is decided."""
+def settle(made):
     while made.pending:
         made.take(100.0)
+
+
+def announced(made):
+    """Whether this node announces the address."""
     return [offer.protocol for offer in made.offers(VIP)] == [BGP]
 
 
@@ -29,8 +32,12 @@ def announced(made):
     [("Cluster", [True, True, True]), ("Local", [True, False, False])],
 )
 def test_under_policy_local_an_endpoint_on_the_node_is_needed(policy, expected):
-    assert [announced(decider(policy, on)) for on in ("n1", "n2", "n3")] == expected
+    deciders = [decider(policy, on) for on in ("n1", "n2", "n3")]
+    for made in deciders:
+        settle(made)
+    assert [announced(made) for made in deciders] == expected
     made = decider(policy, endpoints=())
+    settle(made)
     assert not announced(made)
     assert set(made.everywhere(VIP).values()) == {Reason.NO_ENDPOINTS}
 
@@ -40,6 +47,7 @@ def test_a_node_that_does_not_announce_counts_the_death_of_the_last_one_that_doe
     counts = []
     for members in (["n1", "n2", "n3"], ["n1", "n3"], ["n1"], ["n1", "n2"]):
         made.set_members(members, "changed")
+        settle(made)
         assert not announced(made)
         counts.append(made.unowned)
     assert counts == [0, 0, 1, 0]
@@ -62,21 +70,27 @@ def without_network(name):
 def test_a_node_that_may_not_announce_withdraws():
     for changed in (labelled("n1", **{EXCLUDE_LABEL: ""}), without_network("n1")):
         made = decider()
+        settle(made)
         assert announced(made)
         made.set_node(changed)
+        settle(made)
         assert not announced(made)
         made.set_node(node("n1"))
+        settle(made)
         assert announced(made)
 
 
 def test_a_node_in_maintenance_announces_only_what_nobody_else_can():
     made = decider()
     made.set_node(labelled("n1", **{MAINTENANCE_LABEL: "true"}))
+    settle(made)
     assert not announced(made)
     assert made.everywhere(VIP)["n1"] is Reason.NODE_IN_MAINTENANCE
     made.set_members(["n1"], "memberDead")
+    settle(made)
     assert announced(made)
     made.set_members(["n1", "n3"], "joined")
+    settle(made)
     assert not announced(made)
 
 
@@ -84,36 +98,45 @@ def test_an_endpoint_that_ends_counts_where_there_is_no_other():
     ending = replace_conditions(piece("web", "n1"), ready=False, serving=True)
     made = decider("Local")
     made.set_slice(ending)
+    settle(made)
     assert announced(made)
     made.set_slice(
         msgspec.structs.replace(ending, endpoints=[*ending.endpoints, *piece("web", "n2").endpoints])
     )
+    settle(made)
     assert not announced(made)
 
 
 def test_a_pool_that_changes_its_protocol():
     made = decider()
+    settle(made)
     assert announced(made)
     pools = tuple(replace(pool, protocol="layer2", advertisements=()) for pool in CONFIG.pools)
     made.set_config(replace(CONFIG, pools=pools))
+    settle(made)
     assert not announced(made)
     assert made.addresses() == [VIP]
     made.set_config(CONFIG)
+    settle(made)
     assert announced(made)
     assert made.addresses() == []
 
 
 def test_what_nobody_announces_any_more_is_told_once_it_was_announced():
     made = decider(endpoints=())
+    settle(made)
     assert not announced(made)
     assert (made.unowned, made.ownerless()) == (1, set())
     made.set_slice(piece("web", "n2"))
+    settle(made)
     assert announced(made)
     assert (made.unowned, made.ownerless()) == (0, set())
     made.set_slice(piece("web"))
+    settle(made)
     assert not announced(made)
     assert (made.unowned, made.ownerless()) == (1, {VIP})
     made.remove_service("default/web")
+    settle(made)
     assert not announced(made)
     assert (made.unowned, made.ownerless()) == (0, set())
 
@@ -125,6 +148,7 @@ def test_one_of_the_nodes_tells_of_an_address(policy, endpoints, count):
     told = []
     for on in ("n1", "n2", "n3"):
         made = decider(policy, on, endpoints)
+        settle(made)
         if announced(made):
             (offer,) = made.offers(VIP)
             told.append(made.tells_of(offer))
@@ -135,9 +159,11 @@ def test_thousands_of_addresses_are_not_given_up_in_one_batch():
     made = decider()
     for number in range(3 * SERVICES_A_BATCH):
         made.set_service(service(f"s{number}", f"198.18.2.{number % 250}"))
+    settle(made)
     assert announced(made)
     made.set_node(labelled("n1", **{MAINTENANCE_LABEL: ""}))
     assert len(made.take(100.0).touched) <= SERVICES_A_BATCH
+    settle(made)
     assert not announced(made)
 
 

@@ -174,8 +174,11 @@ def test_interfaces_add_up(second, names):
 def test_the_responder_and_the_service_are_told_of_interfaces_once():
     decider = decided(l2(f"interfaces: [eth1], {RACK}"))
     confined = InterfaceRestrictions(decider)
-    assert [confined.update([VIP]) for _ in range(2)] == [{frozenset({"eth1"}): [VIP]}, {}]
-    assert [confined.update_stranded([name]) for name in ("eth1", "eth0", "eth0")] == [set(), {VIP}, set()]
+    assert confined.update([VIP]) == {frozenset({"eth1"}): [VIP]}
+    assert confined.update([VIP]) == {}
+    assert confined.update_stranded(["eth1"]) == set()
+    assert confined.update_stranded(["eth0"]) == {VIP}
+    assert confined.update_stranded(["eth0"]) == set()
     assert not confined.drop_unused([VIP])
     decider.remove_service("default/web")
     assert confined.drop_unused(decider.take(1.0).touched) == [VIP]

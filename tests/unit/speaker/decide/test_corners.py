@@ -157,7 +157,8 @@ def test_one_summarised_slice_keeps_a_small_service_past_the_limit():
     endpoints = ServiceEndpoints()
     endpoints.set(edited(piece("web", "n1"), {"folded": EndpointCounts(2, 2)}))
     endpoints.set(edited(piece("web"), {"metadata name": "empty", "endpoints": None}))
-    assert (endpoints.past_limit, endpoints.size, endpoints.remove("other")) == (True, 3, False)
+    assert (endpoints.past_limit, endpoints.size) == (True, 3)
+    assert endpoints.remove("other") is False
     assert [len(each.endpoints) for each in endpoints.for_election()] == [1]
 
 

@@ -29,10 +29,9 @@ def full(number, of="web"):
     )
 
 
-def settled(decider):
+def settle(decider):
     while decider.pending:
         decider.take(0.0)
-    return decider
 
 
 def spread(policy="Local", slices=SLICES):
@@ -47,7 +46,8 @@ def spread(policy="Local", slices=SLICES):
     )
     for number in range(slices):
         decider.set_slice(full(number))
-    return settled(decider)
+    settle(decider)
+    return decider
 
 
 def test_under_policy_cluster_it_is_announced_and_named():
@@ -64,9 +64,11 @@ def test_under_policy_local_its_address_follows_its_pods():
     assert decider.owner(VIP) is None
     for name in NODES:
         decider.set_slice(piece("web", name))
-        assert settled(decider).owner(VIP) == name
+        settle(decider)
+        assert decider.owner(VIP) == name
     decider.remove_slice(piece("web"))
-    assert settled(decider).owner(VIP) is None
+    settle(decider)
+    assert decider.owner(VIP) is None
 
 
 def test_a_change_reads_only_the_changed_slice(monkeypatch):
@@ -81,7 +83,7 @@ def test_a_change_reads_only_the_changed_slice(monkeypatch):
     for module in ("cluster.services.slim", "speaker.decide.views"):
         monkeypatch.setattr(f"{module}.kind_of", note_and_read)
     decider.set_slice(full(0))
-    settled(decider)
+    settle(decider)
     assert 1000 <= len(read) < 1100
 
 
@@ -92,10 +94,12 @@ def test_back_within_the_limit_it_is_spread_again_once_its_slices_are_whole(by_t
         decider.set_slice(folded(full(0), NODES))
     assert not decider.needs_slices(WEB)
     decider.remove_slice(full(1))
-    assert settled(decider).needs_slices(WEB) == by_the_watch
+    settle(decider)
+    assert decider.needs_slices(WEB) == by_the_watch
     assert (decider.spread(VIP) is None) == by_the_watch
     decider.set_slice(full(0))
-    assert settled(decider).spread(VIP) is not None
+    settle(decider)
+    assert decider.spread(VIP) is not None
     assert (decider.past_limits(WEB), len(decider.endpoints(WEB))) == ((), MAX_ENDPOINTS)
 
 
@@ -112,11 +116,12 @@ def test_a_batch_counts_the_services_that_share_an_address():
     for number in range(200):
         decider.set_service(service(f"s{number}", str(VIP)))
         decider.set_slice(piece(f"s{number}", *NODES))
-    settled(decider)
+    settle(decider)
     for number in range(100):
         decider.set_slice(piece(f"s{number}", *NODES[1:]))
     before = decider.batches
-    assert settled(decider).batches - before > 10
+    settle(decider)
+    assert decider.batches - before > 10
 
 
 def test_crossing_the_limit_reads_nothing_until_the_next_batch(monkeypatch):
@@ -138,7 +143,8 @@ def test_an_address_is_not_spread_if_the_ports_to_exempt_are_not_all_known():
     for count, is_spread in ((MAX_PORTS, True), (MAX_PORTS + 1, False)):
         ports = [ServicePort(1000 + number) for number in range(count)]
         decider.set_service(slim_service(replace(plain, spec=replace(plain.spec, ports=ports))))
-        assert (settled(decider).spread(VIP) is not None) == is_spread
+        settle(decider)
+        assert (decider.spread(VIP) is not None) == is_spread
     assert [*spread_notes(decider, WEB)] == [
         f"{VIP} is not spread: only some of its Services could be, "
         f"and there are more than {MAX_PORTS} ports in default/rtp"

@@ -48,8 +48,8 @@ def machine(name, **labels):
     )
 
 
-def settled(made, now=1.0):
-    """The addresses that the pending batches touch."""
+def settle(made, now=1.0):
+    """Take the pending batches, and return the addresses that they touch."""
     touched = set()
     made.tick(now)
     while made.pending:
@@ -66,7 +66,7 @@ def cluster(on="n1", *, spread=True, endpoints=NODES, **reports):
     made.set_relay_reports(dict.fromkeys(NODES, WORKS) | reports)
     made.set_service(service("web", str(VIP), str(SIX), policy="Local"))
     made.set_slice(piece("web", *endpoints))
-    settled(made)
+    settle(made)
     return made
 
 
@@ -92,12 +92,14 @@ def test_the_annotation_gives_floating_next_hops_and_moves_none():
 def test_a_running_service_waits_until_the_holders_have_their_rules():
     made = cluster(spread=False)
     made.set_config(replace(made.config, pools=(POOL,)))
-    settled(made, 10.0)
-    settled(made, 11.9)
+    settle(made, 10.0)
+    settle(made, 11.9)
     assert floating(made) == []
-    assert VIP in settled(made, 12.0)
+    touched = settle(made, 12.0)
+    assert VIP in touched
     assert floating(made) == list(NODES)
-    assert not settled(made, 20.0)
+    touched = settle(made, 20.0)
+    assert not touched
 
 
 def test_a_node_without_a_relay_holds_a_next_hop_only_if_no_service_needs_one():
@@ -105,7 +107,7 @@ def test_a_node_without_a_relay_holds_a_next_hop_only_if_no_service_needs_one():
     assert holders(made)[0] == PARTNER
     assert floating(made) == [name for name in NODES if name != HOLDER]
     made.remove_service("default/web")
-    settled(made)
+    settle(made)
     assert holders(made)[0] == HOLDER
 
 
@@ -129,7 +131,8 @@ def test_a_route_follows_what_the_holder_has_proven():
     made = cluster(PARTNER)
     for unproven in ({name_hash(PARTNER)}, set()):
         made.set_relay_reports(dict.fromkeys(NODES, WORKS) | {HOLDER: WORKS._replace(unproven=unproven)})
-        assert VIP in settled(made)
+        touched = settle(made)
+        assert VIP in touched
         assert made.is_local(VIP) == bool(unproven)
 
 
@@ -138,14 +141,16 @@ def test_the_death_of_the_holder_changes_no_route():
     left = [name for name in NODES if name != HOLDER]
     made.set_members(left, "memberDead")
     made.set_relay_reports(dict.fromkeys(left, WORKS))
-    assert VIP not in settled(made)
+    touched = settle(made)
+    assert VIP not in touched
     assert (holders(made)[0], made.is_local(VIP)) == (PARTNER, False)
 
 
 def test_a_node_that_advertises_as_a_last_resort_uses_its_own_address():
     made = cluster(endpoints=["n1"])
     made.set_node(machine("n1", **{MAINTENANCE_LABEL: "true"}))
-    assert VIP in settled(made)
+    touched = settle(made)
+    assert VIP in touched
     assert made.offers(VIP)
     assert made.is_local(VIP)
 
@@ -162,7 +167,7 @@ def test_every_service_of_a_shared_address_counts(annotation, protocol, protecte
         changed(other, metadata=metadata, spec=changed(other.spec, ports=[ServicePort(53, protocol)]))
     )
     made.set_slice(piece("other", *NODES))
-    settled(made)
+    settle(made)
     assert made.is_local(VIP) != protected
 
 

@@ -92,7 +92,7 @@ def test_nothing_is_left_of_a_forgotten_service(changed):
     assert (warmup.due(100.0), warmup.keeps_outgoing(WEB), warmup.pending_checks()) == ([], False, [])
 
 
-def rolled_out(made, addresses, name="web"):
+def roll_out(made, addresses, name="web"):
     """The only Pod moves from n2 to n1."""
     serve(made, addresses, LOCAL, name=name, on={"n2": READY})
     return serve(made, addresses, LOCAL, name=name, on={"n1": READY, "n2": ENDING})
@@ -100,20 +100,20 @@ def rolled_out(made, addresses, name="web"):
 
 @pytest.mark.parametrize(("addresses", "owner"), [([LAN], "n2"), ([LAN, WAN], "n1")])
 def test_the_old_pod_does_not_stand_in_for_a_service_with_any_route(addresses, owner):
-    assert rolled_out(cluster(settle_s=2.0), addresses).owner(LAN) == owner
+    assert roll_out(cluster(settle_s=2.0), addresses).owner(LAN) == owner
 
 
 def test_nobody_waits_in_a_ring_with_a_speaker_that_would_not():
     made = cluster(settle_s=2.0)
     made.set_dialect(Order.CURRENT, serving_alike=False, maintenance=False, cause="older")
-    assert rolled_out(made, [LAN]).owner(LAN) == "n1"
+    assert roll_out(made, [LAN]).owner(LAN) == "n1"
 
 
 def test_the_death_of_any_member_ends_the_wait_of_every_service():
     made = cluster(settle_s=2.0)
     services = {"a": LAN, "b": LAN + 1}
     for name, address in services.items():
-        rolled_out(made, [address], name)
+        roll_out(made, [address], name)
         made.kube_proxy_answered(f"default/{name}", lags=True)
     assert made.table == set()
     made.set_member("n3", None, "memberDead")

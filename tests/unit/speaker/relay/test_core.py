@@ -287,7 +287,7 @@ def test_nothing_is_probed_while_the_rules_are_unavailable():
 # A late kube-proxy
 
 
-def booting(cluster, *, missing=(4, 6), elsewhere=(4, 6)):
+def reboot(cluster, *, missing=(4, 6), elsewhere=(4, 6)):
     cluster.power_off("n1")
     cluster.start("n1")
     core = cluster["n1"].core
@@ -301,7 +301,7 @@ def booting(cluster, *, missing=(4, 6), elsewhere=(4, 6)):
 
 def test_a_booting_node_writes_no_state_before_kube_proxy_runs_in_every_version():
     cluster = started()
-    core = booting(cluster)
+    core = reboot(cluster)
     keep_whole(cluster, ALL[1:])
     for version in (4, 6):
         assert (core.kube_proxy.waiting, core.complete) == (True, False)
@@ -315,7 +315,7 @@ def test_a_booting_node_writes_no_state_before_kube_proxy_runs_in_every_version(
 
 def test_the_wait_for_kube_proxy_ends():
     cluster = started()
-    core = booting(cluster)
+    core = reboot(cluster)
     core.set_wait(cluster.now, held=False, expired=True)
     cluster.run(1)
     assert (core.kube_proxy.waiting, core.complete) == (False, True)
@@ -335,18 +335,18 @@ def test_a_node_that_waits_for_the_pod_network_is_in_no_group():
 
 
 def test_a_cluster_without_kube_proxy_does_not_wait():
-    assert booting(started(), elsewhere=()).complete
+    assert reboot(started(), elsewhere=()).complete
 
 
 def test_a_node_that_lacks_only_one_ip_version_does_not_wait():
-    assert booting(started(), missing=[6]).complete
+    assert reboot(started(), missing=[6]).complete
 
 
 def test_an_ip_version_without_services_is_not_waited_for():
     cluster = Cluster(4)
     cluster.set_service("web", VIP, on=ALL)
     cluster.start_all()
-    core = booting(cluster)
+    core = reboot(cluster)
     assert core.kube_proxy.waiting
     core.set_available(4, True, cluster.now)
     cluster.run(0.5)

@@ -14,7 +14,7 @@ from tests.unit.speaker.relay.partitioned import Partitioned, node_ip
 from tests.unit.speaker.relay.simulated import DEAD, LEFT, Cluster, addresses_of, node_object, pod_ip
 
 
-def serving(cluster):
+def serve(cluster):
     cluster.set_service("web", VIP, on=cluster.machines)
     cluster.wait(3)
     return cluster
@@ -39,7 +39,7 @@ def probes_for(node):
     ("grace_s", "silent_s"), [(3, 2.7), (DEFAULT_GRACE_S, 1), (DEFAULT_GRACE_S, 4.7), (30, 29.7)]
 )
 def test_an_owner_that_returns_within_the_grace_period_is_awaited_until_it_is_proven(grace_s, silent_s):
-    cluster = serving(Partitioned(3, resets=False, grace_s=grace_s))
+    cluster = serve(Partitioned(3, resets=False, grace_s=grace_s))
     owner, heir, _ = members(cluster)
     gaps = []
 
@@ -59,7 +59,7 @@ def test_an_owner_that_returns_within_the_grace_period_is_awaited_until_it_is_pr
 
 @pytest.mark.parametrize("grace_s", [3, DEFAULT_GRACE_S, 30])
 def test_after_the_grace_period_all_connections_of_a_dead_node_end_together(grace_s):
-    cluster = serving(Partitioned(3, grace_s=grace_s))
+    cluster = serve(Partitioned(3, grace_s=grace_s))
     owner, heir, _ = members(cluster)
     cluster.die(owner)
     cluster.mark(owner)
@@ -79,7 +79,7 @@ def test_after_the_grace_period_all_connections_of_a_dead_node_end_together(grac
 
 
 def test_clients_are_probed_only_once_the_rules_no_longer_hold_their_answers(monkeypatch):
-    cluster = serving(Partitioned(3, resets=False))
+    cluster = serve(Partitioned(3, resets=False))
     cluster.set_service("other", VIP + 1, on=cluster.machines)
     cluster.wait(1)
     monkeypatch.setattr("speaker.relay.planning.planner.WORK_PER_SLICE", 1)
@@ -94,7 +94,7 @@ def test_clients_are_probed_only_once_the_rules_no_longer_hold_their_answers(mon
 
 
 def test_no_node_stands_in_for_an_awaited_member_since_it_would_leave_the_group_with_its_connections():
-    cluster = serving(Partitioned(6, resets=False))
+    cluster = serve(Partitioned(6, resets=False))
     owner, paused, *others = members(cluster)
     cluster.sides = {paused: 1}
     cluster.wait(DEFAULT_GRACE_S - 1)
@@ -107,7 +107,7 @@ def test_no_node_stands_in_for_an_awaited_member_since_it_would_leave_the_group_
 
 
 def test_a_node_that_returns_enters_a_group_in_which_a_dead_members_place_is_vacant():
-    cluster = serving(Partitioned(7, resets=False))
+    cluster = serve(Partitioned(7, resets=False))
     owner, first, second, _ = members(cluster)
     cluster.sides = {first: 1}
     cluster.wait(DEFAULT_GRACE_S + VACANT_S + 5)
@@ -138,7 +138,8 @@ def test_connections_wait_for_a_node_to_which_nothing_can_be_relayed():
     unreachable = cluster.lost
     cluster.lost = lambda sender, probe: probe.kind is Kind.PROOF or unreachable(sender, probe)
     cluster.wait(15)
-    assert members(serving(cluster)) == ("n1",)
+    serve(cluster)
+    assert members(cluster) == ("n1",)
     cluster.sides = {"n3": 1}
     cluster.wait(2)
     assert holds(cluster, "n1")
@@ -151,7 +152,7 @@ def test_connections_wait_for_a_node_to_which_nothing_can_be_relayed():
 def test_a_restart_of_the_switch_ends_nothing_although_the_rings_verdicts_and_the_ports_come_one_by_one(
     count, later_s
 ):
-    cluster = serving(Partitioned(count, resets=False))
+    cluster = serve(Partitioned(count, resets=False))
     cluster.sides = {name: name for name in cluster.machines}
     cluster.ring_s = {("n1", "n3"): 7}
     cluster.wait(20)
@@ -165,7 +166,7 @@ def test_a_restart_of_the_switch_ends_nothing_although_the_rings_verdicts_and_th
 
 
 def test_a_node_that_loses_its_network_in_anothers_grace_period_ends_nothing_although_nobody_doubts_a_member():
-    cluster = serving(Partitioned(3, resets=False))
+    cluster = serve(Partitioned(3, resets=False))
     cluster.sides = {"n2": 1}
     cluster.wait(DEFAULT_GRACE_S - 0.3)
     cluster.sides = {"n2": 1, "n1": 2}
@@ -175,7 +176,7 @@ def test_a_node_that_loses_its_network_in_anothers_grace_period_ends_nothing_alt
 
 
 def test_the_last_survivor_holds_packets_for_one_grace_period_after_clients_have_reached_it():
-    cluster = serving(Partitioned(3, resets=False))
+    cluster = serve(Partitioned(3, resets=False))
     cluster.die("n2")
     cluster.die("n3")
     cluster.wait(60)
@@ -187,7 +188,7 @@ def test_the_last_survivor_holds_packets_for_one_grace_period_after_clients_have
 
 
 def test_clients_are_probed_only_when_no_other_nodes_grace_period_drops_their_answers():
-    cluster = serving(Partitioned(5, resets=False))
+    cluster = serve(Partitioned(5, resets=False))
     owner, heir, paused, _ = members(cluster)
     cluster.die(owner)
     cluster.wait(4)
@@ -202,7 +203,7 @@ def test_clients_are_probed_only_when_no_other_nodes_grace_period_drops_their_an
 
 @pytest.mark.parametrize("after_s", [0, 3])
 def test_a_node_that_loses_its_address_with_the_carrier_still_awaits_the_others(after_s):
-    cluster = serving(Partitioned(3, resets=False))
+    cluster = serve(Partitioned(3, resets=False))
     cluster.sides = {name: name for name in cluster.machines}
     cluster.wait(after_s)
     cluster["n1"].core.set_segments([], cluster.now)
@@ -217,7 +218,7 @@ def test_a_node_that_loses_its_address_with_the_carrier_still_awaits_the_others(
 
 @pytest.mark.parametrize("round_trip_s", [0.05, 0.07, 0.1, 0.25])
 def test_slow_replies_do_not_prolong_a_grace_period(round_trip_s):
-    cluster = serving(Partitioned(3, resets=False))
+    cluster = serve(Partitioned(3, resets=False))
     delayed = []
     unreachable = cluster.lost
 
@@ -257,7 +258,7 @@ class BesideOtherNodes(Partitioned):
 
 
 def test_nodes_without_a_speaker_give_no_majority():
-    cluster = serving(BesideOtherNodes(3, answer_ping=True))
+    cluster = serve(BesideOtherNodes(3, answer_ping=True))
     cluster.sides = {"n3": 1}
     cluster.wait(20)
     assert ended_by(cluster, "n3") == []
@@ -265,7 +266,7 @@ def test_nodes_without_a_speaker_give_no_majority():
 
 
 def test_nor_do_they_prevent_one():
-    cluster = serving(BesideOtherNodes(3, answer_ping=False))
+    cluster = serve(BesideOtherNodes(3, answer_ping=False))
     cluster.die("n3")
     cluster.wait(10)
     assert ended_by(cluster, "n1") == [pod_ip("n3"), probes_for("n3")]
@@ -274,7 +275,7 @@ def test_nor_do_they_prevent_one():
 
 @pytest.mark.parametrize("idle_clients", [True, False])
 def test_each_address_has_its_namespaces_client_list_unless_they_are_off(idle_clients):
-    cluster = serving(Partitioned(2, idle_clients=idle_clients))
+    cluster = serve(Partitioned(2, idle_clients=idle_clients))
     cluster.set_service("same", VIP + 1)
     cluster.set_service("other", VIP + 2, namespace="tenant")
     cluster.wait(1)
@@ -288,11 +289,15 @@ def test_each_address_has_its_namespaces_client_list_unless_they_are_off(idle_cl
 def test_namespaces_share_a_list_only_when_all_are_taken():
     lists = ClientLists()
 
-    def number(host):
+    def assign_list(host):
         return lists.set_address(bytes([host] * 4), [f"tenant-{host}/web"])[-1].number
 
-    numbers = [number(host) for host in range(CLIENT_LISTS)]
+    numbers = []
+    for host in range(CLIENT_LISTS):
+        number = assign_list(host)
+        numbers.append(number)
     assert sorted(numbers) == list(range(CLIENT_LISTS))
-    assert number(200) in numbers
+    shared = assign_list(200)
+    assert shared in numbers
     assert lists.set_address(bytes([5] * 4), []) == [ClientList(bytes([5] * 4), numbers[5], present=False)]
-    assert number(201) == numbers[5]
+    assert assign_list(201) == numbers[5]

@@ -66,7 +66,8 @@ def test_every_ip_of_the_address_s_family_is_avoided_until_a_living_pod_has_it()
     table = Table().set(DEAD, a=[lost])
     assert table.describe(VIP.packed) == [(ip_address(each), "n2", False) for each in ips[::2]]
     assert table.node_of(VIP.packed, POD.packed) == "n2"
-    assert not table.set(DEAD, a=[lost, living]).rules.entries
+    table.set(DEAD, a=[lost, living])
+    assert not table.rules.entries
     assert VIP.packed not in table
 
 
@@ -119,7 +120,8 @@ def test_each_removed_endpoint_ends_at_its_own_deadline():
     for removed, address in enumerate((VIP, ROUTED, VIP), 1):
         due = removed + PROXY_LAG_S
         assert (table.next_deadline(), table.expired(due)) == (due, [address.packed])
-        assert len(table.set(DEAD, due, address, a=[]).rules.of(Avoided)) == 3 - removed
+        table.set(DEAD, due, address, a=[])
+        assert len(table.rules.of(Avoided)) == 3 - removed
     assert table.next_deadline() is None
 
 

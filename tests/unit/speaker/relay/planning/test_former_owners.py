@@ -43,7 +43,6 @@ def ranked():
 def edit(bench, on, address=VIP, policy="Local", **options):
     bench.set_service("web", address, on=on, policy=policy, **options)
     bench.settle()
-    return set(bench.members_of(address))
 
 
 @pytest.mark.parametrize(
@@ -64,17 +63,20 @@ def test_the_nodes_of_a_routed_address_stay_when_it_changes_to_layer_2():
     bench = Bench(2 * SMALL)
     edit(bench, ["n1"], ROUTED, "Cluster")
     bench.set_config(config(pool(addresses=f"{ROUTED}/32"), l2()))
-    assert edit(bench, ["n1"], ROUTED, "Cluster") == set(bench.machines)
+    edit(bench, ["n1"], ROUTED, "Cluster")
+    assert set(bench.members_of(ROUTED)) == set(bench.machines)
 
 
 def test_no_former_owner_remains_from_the_start_or_from_a_deleted_service():
     bench, first, last = ranked()
     bench.step(may_commit=False)
-    assert edit(bench, last) == set(last)
+    edit(bench, last)
+    assert set(bench.members_of(VIP)) == set(last)
     edit(bench, first)
     bench.remove_service("web")
     bench.settle()
-    assert edit(bench, first) == set(first)
+    edit(bench, first)
+    assert set(bench.members_of(VIP)) == set(first)
 
 
 @pytest.mark.parametrize("spread", [False, True])
@@ -83,7 +85,8 @@ def test_a_node_that_keeps_its_connections_in_an_edit_and_ends_them_later_is_no_
     edit(bench, [first[0], last[0]], spread=spread)
     edit(bench, [first[0], *last], spread=spread)
     edit(bench, [endpoint(first[0], ready=False), *last], spread=spread)
-    assert edit(bench, last, spread=spread) == set(last)
+    edit(bench, last, spread=spread)
+    assert set(bench.members_of(VIP)) == set(last)
 
 
 @pytest.mark.parametrize(("policy", "kept"), [("Local", 1), ("Cluster", 0)])
@@ -92,5 +95,5 @@ def test_a_move_without_an_edit_leaves_a_former_owner_only_with_policy_local(pol
     for labels in ({MAINTENANCE_LABEL: "true"}, {}):
         for node in first:
             bench.set_node(node, labels)
-        members = edit(bench, bench.machines, policy=policy)
-    assert members == {*first, *last[:kept]}
+        edit(bench, bench.machines, policy=policy)
+    assert set(bench.members_of(VIP)) == {*first, *last[:kept]}

@@ -119,9 +119,11 @@ def test_an_address_may_have_exactly_the_most_endpoints(monkeypatch):
 
 def test_the_cost_of_an_address_grows_with_its_endpoints_and_with_a_death():
     index = Index()
-    few, many = (index.set(VIP, a=["n2"] * count) for count in (1, 200))
+    few = index.set(VIP, a=["n2"])
+    many = index.set(VIP, a=["n2"] * 200)
     index.set_probe_results(dead("n2"))
-    assert 0 < few < many < index.set(VIP, a=["n2"] * 200)
+    after_death = index.set(VIP, a=["n2"] * 200)
+    assert 0 < few < many < after_death
 
 
 def test_a_step_ends_at_its_limit_and_gives_each_namespace_about_the_same_part():

@@ -236,7 +236,7 @@ def test_changes_that_affect_no_group_are_committed_too():
     assert bench.step() == [Commit(3)]
 
 
-def commits(bench, *shown):
+def settle_and_list_commits(bench, *shown):
     return [each for each in kinds(bench.settle()) if each in {Commit, *shown}]
 
 
@@ -246,7 +246,7 @@ def test_groups_change_together_then_each_avoided_address_and_then_the_services(
     bench.lose("n2")
     bench.planner.namespaces.set_probe_results(dead("n2"))
     bench.set_service("new", VIP + 2, VIP6)
-    assert commits(bench, NextHop, Avoided, DeleteFlows, ServiceAddress) == [
+    assert settle_and_list_commits(bench, NextHop, Avoided, DeleteFlows, ServiceAddress) == [
         *(NextHop, NextHop, Commit),
         *(Avoided, Commit) * 2,
         *(DeleteFlows, DeleteFlows),
@@ -259,7 +259,7 @@ def test_a_step_ends_with_its_budget_and_new_results_do_not_hasten_the_first_com
     bench = serving(VIP, VIP + 1, VIP + 2)
     assert kinds(bench.step()).count(ServiceAddress) == 1
     bench.lose("n2")
-    assert commits(bench, ServiceAddress) == [ServiceAddress, ServiceAddress, Commit]
+    assert settle_and_list_commits(bench, ServiceAddress) == [ServiceAddress, ServiceAddress, Commit]
 
 
 def test_a_step_plans_fewer_addresses_in_a_larger_cluster(monkeypatch):
@@ -272,14 +272,19 @@ def test_a_changed_service_does_not_delay_the_commit_of_a_death():
     bench = settled(VIP, count=2)
     bench.lose("n2")
     bench.set_service("new", VIP6)
-    assert commits(bench, NextHop, ServiceAddress) == [NextHop, Commit, ServiceAddress, Commit]
+    assert settle_and_list_commits(bench, NextHop, ServiceAddress) == [
+        NextHop,
+        Commit,
+        ServiceAddress,
+        Commit,
+    ]
 
 
 @pytest.mark.usefixtures("short_steps")
 def test_a_finished_map_does_not_commit_a_part_of_the_groups():
     bench = settled(VIP, VIP + 1, VIP + 2, count=2, spread=True)
     bench.lose("n2")
-    assert commits(bench, NextHop) == [NextHop] * 3 + [Commit]
+    assert settle_and_list_commits(bench, NextHop) == [NextHop] * 3 + [Commit]
 
 
 @pytest.mark.usefixtures("short_steps")
@@ -287,7 +292,7 @@ def test_a_finished_map_is_committed_before_all_services_are_read():
     bench = settled(VIP, VIP + 1, VIP + 2, spread=True)
     bench.planner.maps_wait = True
     bench.lose("n2")
-    assert commits(bench, BucketMap) == [Commit]
+    assert settle_and_list_commits(bench, BucketMap) == [Commit]
     bench.planner.maps_wait = False
     bench.planner.touch(bench.view.in_use())
     assert kinds(bench.step() + bench.step()) == [BucketMap, Commit]
@@ -298,13 +303,13 @@ def test_a_finished_map_is_committed_before_all_services_are_read():
 def test_the_first_commit_waits_for_all_addresses_and_a_limited_time_for_maps(monkeypatch, slices, maps):
     monkeypatch.setattr(planner, "START_SLICES", slices)
     bench = serving(VIP, VIP6, spread=True)
-    assert commits(bench, BucketMap, ServiceAddress).index(Commit) == 2 + maps
+    assert settle_and_list_commits(bench, BucketMap, ServiceAddress).index(Commit) == 2 + maps
     bench.restart()
     for _ in range(4):
         assert BucketMap not in kinds(bench.step(may_commit=False))
     assert not bench.planner.pending
     bench.planner.set_probe_results(ProbeResults(proven(ALL, offset=8)))
-    assert commits(bench, BucketMap, NextHop).index(Commit) == 2 + maps
+    assert settle_and_list_commits(bench, BucketMap, NextHop).index(Commit) == 2 + maps
 
 
 @pytest.mark.parametrize("need", ["network", "node"])
@@ -330,20 +335,22 @@ def test_closed_connections_are_deleted_after_the_commit_that_ends_a_dead_node_s
     for _ in range(2):
         bench.lose("n2", in_grace=in_grace, avoided=avoided)
     assert DeleteClosed not in kinds(bench.step(may_commit=False))
-    assert commits(bench, DeleteClosed) == [Commit] + [DeleteClosed] * count
+    assert settle_and_list_commits(bench, DeleteClosed) == [Commit] + [DeleteClosed] * count
 
 
 # The grace period
 
 
-def holds(bench, lost, awaited):
-    """Whether packets of unknown connections to VIP are dropped after these results."""
+def lose_and_settle(bench, lost, awaited):
     bench.lose(*lost, awaited=awaited)
     bench.settle()
-    held = bench.rules.of(InGrace)
     bench.planner.touch([VIP])
     assert not bench.settle(), "planning it again changes nothing"
-    return InGrace(VIP.packed) in held
+
+
+def is_held(bench):
+    """Whether packets of unknown connections to VIP are dropped."""
+    return InGrace(VIP.packed) in bench.rules.of(InGrace)
 
 
 def others(bench):
@@ -357,19 +364,26 @@ def test_an_address_is_held_until_the_last_of_its_lost_nodes_is_given_up(spread,
     bench.set_service("other", VIP6, on=ALL, spread=True)
     bench.settle()
     *members, outside = (others(bench)[place] for place in (0, 1, SMALL))
-    assert holds(bench, [outside], [outside]) == spread
-    assert not holds(bench, [], [])
-    assert holds(bench, members[:1], members[:1])
-    assert holds(bench, members, members)
-    assert holds(bench, members, [members[last]])
-    assert not holds(bench, members, [])
+    lose_and_settle(bench, [outside], [outside])
+    assert is_held(bench) == spread
+    lose_and_settle(bench, [], [])
+    assert not is_held(bench)
+    lose_and_settle(bench, members[:1], members[:1])
+    assert is_held(bench)
+    lose_and_settle(bench, members, members)
+    assert is_held(bench)
+    lose_and_settle(bench, members, [members[last]])
+    assert is_held(bench)
+    lose_and_settle(bench, members, [])
+    assert not is_held(bench)
 
 
 def test_a_node_that_was_never_verified_holds_the_addresses_that_it_may_have_announced():
     bench = settled(VIP, on=["n2"], policy="Local")
     lost = ["n2", "n3"]
     for awaited in ([], ["n3"], lost, ["n2"], ["n3"]):
-        assert holds(bench, lost, awaited) == ("n2" in awaited)
+        lose_and_settle(bench, lost, awaited)
+        assert is_held(bench) == ("n2" in awaited)
 
 
 def test_lost_members_are_replaced_only_after_their_grace_period_or_if_one_member_is_left():
@@ -377,10 +391,10 @@ def test_lost_members_are_replaced_only_after_their_grace_period_or_if_one_membe
     group = set(bench.members_of(VIP))
     ranking = others(bench)
     for count in range(1, SMALL - 1):
-        holds(bench, ranking[:count], ranking[:count])
+        lose_and_settle(bench, ranking[:count], ranking[:count])
         assert set(bench.members_of(VIP)) == group - set(ranking[:count])
     for lost, awaited in ((ranking[:1], []), ([], []), (ranking[: SMALL - 1],) * 2):
-        holds(bench, lost, awaited)
+        lose_and_settle(bench, lost, awaited)
         assert len(bench.members_of(VIP)) == SMALL
         outcome(bench)
 
@@ -388,9 +402,10 @@ def test_lost_members_are_replaced_only_after_their_grace_period_or_if_one_membe
 def test_an_unverified_node_s_grace_period_does_not_end_a_member_s():
     bench = settled(VIP, count=9)
     member, *_, unverified = others(bench)
-    holds(bench, [unverified], [])
+    lose_and_settle(bench, [unverified], [])
     for awaited in ([member], [member, unverified], [member]):
-        assert holds(bench, [member, unverified], awaited)
+        lose_and_settle(bench, [member, unverified], awaited)
+        assert is_held(bench)
         assert len(bench.members_of(VIP)) == SMALL - 1
 
 
@@ -398,5 +413,5 @@ def test_the_next_hops_follow_each_node_through_its_grace_period_and_its_return(
     bench = settled(*ADDRESSES, count=SMALL + 1)
     for node in others(bench):
         for lost, awaited in (([node], [node]), ([node], []), ([], [])):
-            holds(bench, lost, awaited)
+            lose_and_settle(bench, lost, awaited)
             outcome(bench)

@@ -98,7 +98,7 @@ class Records(NodeRecords):
             self.advance_grace(target or self.n1, now)
         return self
 
-    def majority_answers(self, now, answers):
+    def set_majority(self, now, answers):
         self.votes_at = math.inf if answers else None
         return list(self.update_majority(now))
 
@@ -193,20 +193,23 @@ def test_the_last_pings_start_over_after_a_stall(records):
     records.dies().pings(105, 3)
     assert not records.advance_grace(records.n1, 105.5)
     assert records.advance_grace(records.n1, 105.51)
-    assert records.pings(105.51, 3).state is NodeState.SILENT
+    records.pings(105.51, 3)
+    assert records.state is NodeState.SILENT
     assert records.pings(105.51, 1).state is NodeState.RELEASED
 
 
 def test_every_silent_address_needs_its_last_pings(records):
     records.falls_silent(target=records.n2).falls_silent(target=records.n2_other)
-    assert records.pings(105, 9, records.n2).results().in_grace == {"n2"}
+    records.pings(105, 9, records.n2)
+    assert records.results().in_grace == {"n2"}
     assert records.pings(105, 5, records.n2_other).results().in_grace == set()
 
 
 def test_an_address_that_has_begun_to_miss_pings_delays_the_end(records):
     records.n2.misses = 9
     records.n2_other.misses = 1
-    assert records.falls_silent(target=records.n2).pings(105, 5, records.n2).results().in_grace == {"n2"}
+    records.falls_silent(target=records.n2).pings(105, 5, records.n2)
+    assert records.results().in_grace == {"n2"}
     records.n2_other.misses = 0
     assert records.pings(105, 1, records.n2).results().in_grace == set()
 
@@ -219,7 +222,7 @@ def test_the_majority_must_answer_during_the_last_pings(records, votes_at, state
 
 def test_a_period_without_a_silent_address_needs_no_last_pings_and_no_majority(records):
     records.relay_probes_failed(records.n1, 100)
-    records.majority_answers(100, False)
+    records.set_majority(100, False)
     assert not records.advance_grace(records.n1, 105)
     assert not records.remembers()
 
@@ -272,7 +275,7 @@ def test_an_answer_cancels_the_last_pings_of_all_addresses(records):
 def test_a_change_of_the_majority_shows_in_the_results(records):
     found = [records.results().majority]
     for now, answers in enumerate((True, False, False, True)):
-        assert records.majority_answers(now, answers) == []
+        assert records.set_majority(now, answers) == []
         found.append(records.results().majority)
     assert found == [True, True, False, False, True]
 
@@ -282,20 +285,21 @@ def test_a_change_of_the_majority_shows_in_the_results(records):
 def test_periods_start_again_after_an_isolation_but_not_after_slow_replies(records, lost_s, again, awaited):
     records.n1.answered_at = 0 if awaited else -math.inf
     records.dies()
-    assert records.majority_answers(101, False) == []
-    assert records.majority_answers(101 + lost_s, True) == [records.n1] * again
+    assert records.set_majority(101, False) == []
+    assert records.set_majority(101 + lost_s, True) == [records.n1] * again
     assert records.grace.until == (pytest.approx(105.92 + lost_s) if again else END)
     assert (records.grace.awaited, records.results().in_grace) == (awaited, {"n1"})
 
 
-def isolated(records):
-    records.majority_answers(100, False)
+def isolate(records):
+    records.set_majority(100, False)
     return records.dies().pings(105)
 
 
 def test_an_isolated_node_goes_on_holding_packets_and_releases_nobody(records):
-    records.majority_answers(105, False)
-    assert records.dies().pings(105.4).results().in_grace == {"n1"}
+    records.set_majority(105, False)
+    records.dies().pings(105.4)
+    assert records.results().in_grace == {"n1"}
     found = records.pings(105.41, 1).results()
     assert (found.in_grace, found.awaited) == (set(), {"n1"})
     assert not records.advance_grace(records.n1, 1000)
@@ -304,30 +308,33 @@ def test_an_isolated_node_goes_on_holding_packets_and_releases_nobody(records):
 
 def test_it_does_release_a_node_for_which_it_holds_nothing(records):
     records.members.left.add("n1")
-    records.majority_answers(105, False)
-    assert records.dies().pings(105.4).state is NodeState.SILENT
+    records.set_majority(105, False)
+    records.dies().pings(105.4)
+    assert records.state is NodeState.SILENT
     assert records.pings(105.41, 1).state is NodeState.RELEASED
 
 
 def test_the_last_survivor_releases_the_others_a_period_after_the_first_client(records):
     records.clients_arrive(50)
-    isolated(records)
+    isolate(records)
     for now in 110, 112:
         records.clients_arrive(now)
-    assert records.pings(114.9).state is NodeState.SILENT
+    records.pings(114.9)
+    assert records.state is NodeState.SILENT
     assert records.pings(115, 1).state is NodeState.RELEASED
 
 
 def test_clients_count_only_during_the_present_isolation(records):
-    records.majority_answers(40, False)
+    records.set_majority(40, False)
     records.clients_arrive(50)
-    records.majority_answers(60, True)
-    assert isolated(records).pings(200).state is NodeState.SILENT
+    records.set_majority(60, True)
+    assert isolate(records).pings(200).state is NodeState.SILENT
 
 
 def test_a_node_that_answers_an_isolated_one_is_in_grace_again(records):
-    records.majority_answers(100, False)
-    assert records.falls_silent().pings(105).results().in_grace == set()
+    records.set_majority(100, False)
+    records.falls_silent().pings(105)
+    assert records.results().in_grace == set()
     assert records.answers(110).results().in_grace == {"n1"}
 
 
@@ -342,8 +349,10 @@ def test_a_member_that_answers_again_has_not_rebooted(records):
 @pytest.mark.parametrize("back", [Records.joins_ring, lambda records, now: records.answers(now, PROVEN)])
 @pytest.mark.parametrize(("now", "state"), [(201.9, NodeState.REACHABLE), (202, NodeState.REJOINED)])
 def test_a_speaker_that_returns_2_s_after_its_node_shows_a_boot(records, back, now, state):
-    assert records.dies().pings(105).answers(200).state is NodeState.RETURNING
-    assert back(records, now).state is state
+    records.dies().pings(105).answers(200)
+    assert records.state is NodeState.RETURNING
+    back(records, now)
+    assert records.state is state
     assert records.next_deadline() == (322 if state is NodeState.REJOINED else None)
 
 
@@ -357,7 +366,8 @@ def test_a_speaker_that_returns_2_s_after_its_node_shows_a_boot(records, back, n
     ids=["speaker-missing", "speaker-back", "no-speaker"],
 )
 def test_old_pods_are_avoided_for_a_limited_time(records, boot, until):
-    assert boot(records).next_deadline() == until
+    boot(records)
+    assert records.next_deadline() == until
     records.nodes_changed(until - 1)
     records.handle_timer(until - 1)
     found = records.results()
@@ -378,9 +388,9 @@ def test_a_node_without_a_speaker_has_rebooted_only_after_10_s(records, now, sta
     [(None, NodeState.REACHABLE), (191, NodeState.REACHABLE), (190, NodeState.RETURNING)],
 )
 def test_the_time_of_an_isolation_does_not_count_for_that(records, majority_at, state):
-    records.loses_its_speaker().falls_silent().majority_answers(100, False)
+    records.loses_its_speaker().falls_silent().set_majority(100, False)
     if majority_at:
-        records.majority_answers(majority_at, True)
+        records.set_majority(majority_at, True)
     assert records.answers(200).state is state
 
 
@@ -403,7 +413,8 @@ def test_a_link_that_flaps_during_a_boot_does_not_end_the_avoidance(records):
     ids=["kubelet-reports", "speaker-left", "speaker-runs"],
 )
 def test_a_freeze_needs_a_silent_kubelet_and_a_speaker_that_vanished(records, change):
-    assert records.hangs().state is NodeState.UNRESPONSIVE
+    records.hangs()
+    assert records.state is NodeState.UNRESPONSIVE
     change(records)
     records.nodes_changed(101)
     assert records.state is NodeState.REACHABLE
@@ -426,16 +437,20 @@ def test_a_freeze_is_certain_after_a_grace_period_with_two_missed_probes_and_no_
 def test_a_frozen_node_stays_so_in_a_new_grace_period_until_its_responder_answers(records):
     records.hangs(WireAnswer.SILENT, WireAnswer.SILENT).pings(105, 1).members.present.add("n1")
     records.relay_probes_failed(records.n1, 106)
-    assert records.leaves_ring(106).state is NodeState.FROZEN
+    records.leaves_ring(106)
+    assert records.state is NodeState.FROZEN
     records.responder_probed("n1", WireAnswer.ANSWERED)
-    assert records.answers(107).state is NodeState.UNRESPONSIVE
+    records.answers(107)
+    assert records.state is NodeState.UNRESPONSIVE
     assert records.grace.until == pytest.approx(110.92)
 
 
 def test_a_second_hang_waits_for_the_running_period_and_counts_its_own_probes(records):
     records.hangs(WireAnswer.SILENT, WireAnswer.SILENT, WireAnswer.ANSWERED).joins_ring(101)
-    assert records.leaves_ring(102).state is NodeState.REACHABLE
-    assert records.pings(105, 1).state is NodeState.UNRESPONSIVE
+    records.leaves_ring(102)
+    assert records.state is NodeState.REACHABLE
+    records.pings(105, 1)
+    assert records.state is NodeState.UNRESPONSIVE
     assert (records.of("n1").responder_misses, records.of("n1").responder_answered) == (0, False)
 
 
@@ -458,7 +473,8 @@ def test_a_postponement_concerns_one_namespace_and_keeps_the_record(records):
 
 
 def test_a_silent_member_is_remembered_but_not_a_node_that_is_no_longer_probed(records):
-    assert records.falls_silent().pings(105).remembers()
+    records.falls_silent().pings(105)
+    assert records.remembers()
     del records.table.by_node["n1"]
     records.nodes_changed(106)
     assert not records.remembers()
@@ -508,8 +524,8 @@ def test_inputs_that_name_no_node_concern_all_of_them(records):
     for target in targets:
         records.pings(105, target=target)
     assert states() == {NodeState.RELEASED}
-    records.majority_answers(110, False)
-    records.majority_answers(111, True)
+    records.set_majority(110, False)
+    records.set_majority(111, True)
     assert states() == {NodeState.SILENT}
     for target in targets:
         target.state = ALIVE

@@ -195,28 +195,26 @@ def test_probes_linger_after_the_last_reason_for_them(event):
     network = Large(links=ROUTED)
     name = network.idle[0]
 
-    def probed_after(seconds):
+    def try_probe_after(seconds):
         network.run(seconds).probes.probe_now(name, network.now)
         return network.now in network.run(0).times(name)
 
     network.need_briefly(name)
-    assert probed_after(0)
+    assert try_probe_after(0)
     if event == "need":
         network.needed["always"].add(name)
-        assert probed_after(1)
+        assert try_probe_after(1)
         network.needed["always"].clear()
     elif event == "ring":
         network.run(1).report(ALIVE, name)
     elif event == "release":
-        assert not probed_after(LINGER_S + 1)
+        assert not try_probe_after(LINGER_S + 1)
         network.need_briefly(name)
     else:
         network.run(1).set_nodes(n200=node("n200", ROUTED))
-    assert [probed_after(each) for each in (2 * RETRY_S, LINGER_S - 0.5, 1)] == [
-        True,
-        event != "other Node",
-        False,
-    ]
+    assert try_probe_after(2 * RETRY_S)
+    assert try_probe_after(LINGER_S - 0.5) == (event != "other Node")
+    assert not try_probe_after(1)
 
 
 def test_a_node_that_outlives_its_speaker_is_assumed_to_relay_after_its_last_probe():
