@@ -188,7 +188,7 @@ class FastMember(LivingNode):
     kinds = 10
 
     @override
-    def made(self) -> Bench:
+    def build_bench(self) -> Bench:
         bench = fast_bench(self.keyring, ours=OURS, plain=PLAIN)
         self.witness = Witness(bench)
         return bench
@@ -281,7 +281,7 @@ class EchoingMember(FastMember):
     kinds = 12
 
     @override
-    def made(self) -> Bench:
+    def build_bench(self) -> Bench:
         bench = fast_bench(self.keyring, ours=OURS, plain=PLAIN, echoes=True)
         self.witness = Witness(bench)
         self._replying = set(map(_host, range(len(NAMES))))

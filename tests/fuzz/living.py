@@ -49,7 +49,7 @@ class LivingNode(Target):
     kinds = 7
     """Kinds of steps, told apart by their first byte."""
 
-    def made(self) -> Bench:
+    def build_bench(self) -> Bench:
         """The member, and those that it knows."""
         return Bench(SMALL, self.keyring, members=["a", "b"])
 
@@ -80,7 +80,7 @@ class LivingNode(Target):
 
     @override
     def run(self, script: Script) -> str:
-        bench = self.made()
+        bench = self.build_bench()
         told: Counter[str] = Counter()
         opened: list[int] = []
         incarnation = 1
@@ -152,7 +152,7 @@ class Stranger(LivingNode):
     keyring: Keyring | None = corpus.KEYRING
 
     @override
-    def made(self) -> Bench:
+    def build_bench(self) -> Bench:
         return fast_bench(self.keyring, ours=("a", "b"))
 
     @override

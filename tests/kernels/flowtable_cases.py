@@ -15,7 +15,7 @@ def a_flowtable_is_reported_while_a_rule_uses_it():
         a.nft(text)
         a.commit()
         for version in VERSIONS:
-            a.event(Available, version=version, reset_limits=limits)
+            a.take_event(Available, version=version, reset_limits=limits)
 
     reports(
         """table inet plugin {

@@ -97,7 +97,7 @@ class Site:
             if node in pods
         }
 
-    async def owners(self, wanted: dict[str, str] | None = None) -> dict[str, str]:
+    async def wait_for_owners(self, wanted: dict[str, str] | None = None) -> dict[str, str]:
         """Wait until each address has one announcer, which is the wanted one, and the client knows no other."""
 
         async def settled() -> dict[str, str] | None:
@@ -191,7 +191,7 @@ async def maintenance_of(site: Site, node: str, owners: dict[str, str], first_po
     reused = first_port + len(each_of(before))
     close(site.connect(own, reused))
     await label(site.stage, node, "true")
-    await site.owners(dict.fromkeys(owners, other))
+    await site.wait_for_owners(dict.fromkeys(owners, other))
     all_work(f"{node} in maintenance", before)
     during = site.connect(dict.fromkeys(own, other), reused)
 
@@ -200,7 +200,7 @@ async def maintenance_of(site: Site, node: str, owners: dict[str, str], first_po
     assert (await site.statuses([node]))[node].relay.connections == len(each_of(before))
 
     await label(site.stage, node, None)
-    await site.owners(owners)
+    await site.wait_for_owners(owners)
     all_work(f"{node} is back, opened before", before)
     all_work(f"{node} is back, opened meanwhile", during)
     assert "connectionsEnded" not in await site.event_reasons(node)
@@ -210,7 +210,7 @@ async def maintenance_of(site: Site, node: str, owners: dict[str, str], first_po
 
 async def play(site: Site) -> None:
     await site.install()
-    owners = await site.owners()
+    owners = await site.wait_for_owners()
     await parts_are_reported(site)
     # Without TIME_WAIT, the client can reuse a port at once.
     await run(site.lab, "client", ["sh", "-c", "echo 0 > /proc/sys/net/ipv4/tcp_max_tw_buckets"])

@@ -56,11 +56,11 @@ class Cluster:
         await self.shows(L2_STATUS, lambda each: each["node"], [node])
 
         async def answers():
-            return self.lab.node_mac(node) in await self.asked(address)
+            return self.lab.node_mac(node) in await self.resolve_afresh(address)
 
         await until(f"{node} does not answer for {address}", answers, SOON_S)
 
-    async def asked(self, address):
+    async def resolve_afresh(self, address):
         script = f"ip neigh flush all; ping -nqc1 -W0.3 {address}; ip neigh show {address}"
         return (await self.lab.run("client", ["sh", "-c", script]))[1]
 

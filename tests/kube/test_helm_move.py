@@ -103,7 +103,7 @@ class HelmUser(User):
         assert await self.kubectl("get pods -o name") == pods
 
     @asynccontextmanager
-    async def routed_by(self, nodes):
+    async def watch_next_hops(self, nodes):
         """Each address has so many next hops before and after the block, and at most one fewer during it."""
         counts = []
 
@@ -132,7 +132,7 @@ class HelmUser(User):
 @pytest.mark.parametrize("version", ["helm4", pytest.param("helm3", marks=pytest.mark.slow(seconds=80))])
 async def test_upgrade_and_rollback_with_layer_2_and_bgp(version):
     metallb = Installation(15, True, "native", "lb", IGNORING)
-    async with there_and_back(metallb, partial(HelmUser, version), ("frr",)) as user, user.routed_by(3):
+    async with there_and_back(metallb, partial(HelmUser, version), ("frr",)) as user, user.watch_next_hops(3):
         await user.upgrade()
         await user.roll_back()
 
@@ -146,6 +146,6 @@ async def test_upgrade_and_rollback_with_layer_2_and_bgp(version):
 )
 async def test_the_way_back_node_by_node(version, wrong_first):
     metallb = Installation(15, True, "native", "lb", IGNORING)
-    async with there_and_back(metallb, partial(HelmUser, version), ("frr",)) as user, user.routed_by(3):
+    async with there_and_back(metallb, partial(HelmUser, version), ("frr",)) as user, user.watch_next_hops(3):
         await user.upgrade()
         await user.go_back_node_by_node(version, wrong_first)

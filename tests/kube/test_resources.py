@@ -71,7 +71,7 @@ async def test_from_a_config_map_to_resources_and_through_their_changes():
         await lab.apply(preferring)
         await cluster.event("announceFailed")
         await cluster.shows(L2_STATUS, dict, [])
-        assert "lladdr" not in await cluster.asked(address)
+        assert "lladdr" not in await cluster.resolve_afresh(address)
 
 
 @pytest.mark.slow(seconds=55)

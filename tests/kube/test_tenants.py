@@ -119,7 +119,7 @@ async def test_a_tenants_largest_objects_harm_only_themselves(annotated, slices)
             async def known():
                 stored = await lab.api.get(f"/api/v1/namespaces/{namespace}/services/{name}", Service)
                 ingress = stored.status.load_balancer.ingress
-                return bool(ingress) and "lladdr" in await cluster.asked(ingress[0].ip)
+                return bool(ingress) and "lladdr" in await cluster.resolve_afresh(ingress[0].ip)
 
             await until(f"{name} has no address that answers", known, 120)
 

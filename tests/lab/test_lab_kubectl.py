@@ -49,7 +49,7 @@ class Kubectl:
         )
         return done.returncode, done.stdout.decode()
 
-    async def until(self, word: str, *arguments: str) -> str:
+    async def repeat_until(self, word: str, *arguments: str) -> str:
         """Repeat a command until it prints the word; it may fail before, as `logs` does of a pod to come."""
 
         async def there() -> str:
@@ -96,7 +96,7 @@ async def test_apply_get_and_delete_of_a_service(kubectl: Kubectl) -> None:
     file = str(MANIFESTS / "example-nginx.yaml")
     assert "deployment.apps/nginx created" in await kubectl("apply", "-f", file)
     assert "deployment.apps/nginx unchanged" in await kubectl("apply", "-f", file)
-    table = await kubectl.until("198.18.1.", "get", "svc", "-A")
+    table = await kubectl.repeat_until("198.18.1.", "get", "svc", "-A")
     assert table.split()[:7] == ["NAMESPACE", "NAME", "TYPE", "CLUSTER-IP", "EXTERNAL-IP", "PORT(S)", "AGE"]
     await kubectl("rollout", "status", "deployment/nginx", "--timeout=30s")
     address = (
@@ -114,7 +114,7 @@ async def test_apply_get_and_delete_of_a_service(kubectl: Kubectl) -> None:
     assert len(pods) == 3
     deleted = await kubectl("delete", "-f", file)
     assert 'service "nginx" deleted' in deleted
-    await kubectl.until("No resources found", "get", "pods", "-l", "app=nginx")
+    await kubectl.repeat_until("No resources found", "get", "pods", "-l", "app=nginx")
     assert "nginx" not in await kubectl("get", "svc,deploy,endpoints,endpointslices")
 
 
@@ -130,9 +130,9 @@ async def test_a_container_that_was_killed_has_a_previous_log(kubectl: Kubectl) 
     await kubectl(
         "run", "twice", "--image=busybox", "--restart=Always", "--", "-c", "echo $HOSTNAME life; sleep 1000"
     )
-    await kubectl.until("twice life", "logs", "twice")
+    await kubectl.repeat_until("twice life", "logs", "twice")
     node = await kubectl("get", "pod", "twice", "-o", "jsonpath={.spec.nodeName}")
     await kubectl.lab.kill(node, "twice")
-    await kubectl.until('"restartCount": 1', "get", "pod", "twice", "-o", "json")
+    await kubectl.repeat_until('"restartCount": 1', "get", "pod", "twice", "-o", "json")
     assert "twice life" in await kubectl("logs", "twice", "--previous")
     await kubectl("delete", "pod", "twice", "--grace-period=1")

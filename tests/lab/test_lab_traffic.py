@@ -55,12 +55,12 @@ class Machine:
         assert found, self.printed
         return found[-1]
 
-    def typed(self, part: str) -> subprocess.CompletedProcess[str]:
+    def run_printed(self, part: str) -> subprocess.CompletedProcess[str]:
         """Run a printed line in a shell, after the printed exports."""
         exports = [line for line in self.printed if line.startswith("export ")]
         return self.run("sh", "-ec", "\n".join([*exports, self.line(part)]), exported=False)
 
-    def until_well(self) -> dict:
+    def wait_until_well(self) -> dict:
         seen = self.run(*VIPRING, "status", "--wait", "--timeout", "60", "--json")
         assert seen.returncode == 0, seen.stdout
         return json.loads(seen.stdout)
@@ -81,7 +81,7 @@ class Machine:
         listed = json.loads(self.run("nft", "--json", "list counter ip machine left").stdout)
         return listed["nftables"][-1]["counter"]["packets"]
 
-    def offered(
+    def run_offered(
         self, refused: subprocess.CompletedProcess[str], **options
     ) -> subprocess.CompletedProcess[str]:
         """Run the command that a refusal ends with."""
@@ -100,13 +100,13 @@ def machine() -> Iterator[Machine]:
         stack.callback(lab.terminate)
         made.printed = [line.rstrip() for line in takewhile(lambda line: "stop with" not in line, lab.stdout)]
         made.kubeconfig = made.line("export KUBECONFIG=").partition("=")[2]
-        made.until_well()
+        made.wait_until_well()
         yield made
 
 
 def test_the_lab_prints_its_status_and_a_command_that_reaches_the_example_service(machine: Machine) -> None:
     assert "All is well: 1 of 1 address announced" in machine.line("speakers ready")
-    assert "Welcome to nginx" in machine.typed("curl http://").stdout
+    assert "Welcome to nginx" in machine.run_printed("curl http://").stdout
     assert machine.packets_left() == 0
 
 
@@ -116,7 +116,7 @@ def test_doctor_refuses_and_offers_a_command_that_connects(machine: Machine, exp
     before = machine.packets_left()
     refused = machine.run(*VIPRING, "doctor", "--connect", "--json", *flags, exported=exported)
     assert (machine.packets_left() - before, refused.returncode, refused.stdout) == (0, 2, "")
-    done = machine.offered(refused, exported=exported)
+    done = machine.run_offered(refused, exported=exported)
     assert [each["outcome"] for each in json.loads(done.stdout)["connections"]] == ["connected"]
     assert machine.packets_left() == before
 
@@ -125,7 +125,7 @@ def test_drill_refuses_and_offers_a_command_that_measures(machine: Machine) -> N
     before = machine.packets_left()
     refused = machine.run(*VIPRING, "drill", "nginx", "--yes", "--json")
     assert (machine.packets_left() - before, refused.returncode, refused.stdout) == (0, 1, "")
-    done = machine.offered(refused)
+    done = machine.run_offered(refused)
     assert done.returncode == 0, done.stderr
     assert json.loads(done.stdout)["gap_ms"] > 0
     assert machine.packets_left() == before
@@ -178,10 +178,10 @@ def test_the_printed_commands_cut_and_restore_a_nodes_power(machine: Machine) ->
         client = shlex.split(machine.line("curl http://").partition(" curl ")[0])
         return machine.run(*client, "ping", "-c1", "-W1", "198.18.0.11").returncode == 0
 
-    assert machine.typed("--power-off").stdout == "n1 is powered off\n"
+    assert machine.run_printed("--power-off").stdout == "n1 is powered off\n"
     assert not answers()
-    assert machine.typed("--power-off").stdout == "n1 is already powered off\n"
-    assert machine.typed("--power-on").stdout == "n1 is powered on\n"
+    assert machine.run_printed("--power-off").stdout == "n1 is already powered off\n"
+    assert machine.run_printed("--power-on").stdout == "n1 is powered on\n"
     assert answers()
     unknown = machine.run(*VIPRING, "lab", "--power-off", "n9")
     assert (unknown.returncode, unknown.stderr) == (

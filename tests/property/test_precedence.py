@@ -39,7 +39,7 @@ def addresses(cluster):
 
 def without_pool(cluster, *others):
     cluster.apply(resources(*others))
-    cluster.after(GRACE_S)
+    cluster.run_and_read_ips(GRACE_S)
     return cluster
 
 
@@ -67,7 +67,7 @@ def test_a_pool_that_leaves_and_returns_changes_no_address():
         for each, _ in generated(rng):
             if each.metadata.name != "web":
                 cluster.put(each)
-                cluster.after(1)
+                cluster.run_and_read_ips(1)
         before = addresses(cluster)
         # Only its IPv6 range may leave.
         left = rng.choice([[], [], [pool("a", "198.18.1.0/29")]])
@@ -93,7 +93,7 @@ def test_its_own_request_outranks_a_former_address_but_not_that_of_another():
 def test_a_service_that_another_pool_has_served_stays_there():
     cluster = without_pool(Cluster(resources(POOL), service()))
     assert cluster.apply(resources(OTHER)) == []
-    assert cluster.after(GRACE_S) == cluster.apply(resources(POOL, OTHER)) == ["198.18.2.0"]
+    assert cluster.run_and_read_ips(GRACE_S) == cluster.apply(resources(POOL, OTHER)) == ["198.18.2.0"]
     assert FORMER not in cluster.services["web"].metadata.annotations
 
 
@@ -122,9 +122,9 @@ def test_a_released_address_goes_to_a_request_first(request_):
     cluster = Cluster(resources(pool("a", FOURS[0])), service())
     for each in (service("any"), service("picky", annotations=request_)):
         cluster.put(each)
-        cluster.after(1)
+        cluster.run_and_read_ips(1)
     cluster.core.remove_service("default/web")
-    cluster.after(1)
+    cluster.run_and_read_ips(1)
     assert (cluster.ips("any"), cluster.ips("picky")) == ([], [FOURS[0]])
 
 
@@ -148,4 +148,4 @@ def test_an_address_that_is_released_during_a_round_goes_to_its_request():
     cluster.core.remove_service("default/a")
     assert cluster.core.step().outcome.error
     cluster.core.remove_service("default/b")
-    assert cluster.after(0) == [FOURS[1]]
+    assert cluster.run_and_read_ips(0) == [FOURS[1]]

@@ -34,7 +34,7 @@ class Story(Cluster):
         self.deletions = []
         self.answering = {ALWAYS_ANSWERS.packed: "n1"}
         for number, addresses in enumerate([OWN[:2], OWN[2:3], OWN[3:]]):
-            self.pods[number] = [self.new_pod() for _ in range(rng.randint(1, 6))]
+            self.pods[number] = [self.create_pod() for _ in range(rng.randint(1, 6))]
             policy = rng.choice(["Cluster"] * 4 + ["Local"])
             self.set_service(
                 f"s{number}", *addresses, on=self.pods[number], policy=policy, ports=[(80, "TCP")]
@@ -48,7 +48,7 @@ class Story(Cluster):
 
         self["n1"].kernel.apply = record
 
-    def new_pod(self):
+    def create_pod(self):
         """Some are behind a NetworkPolicy."""
         node = self.story.choice(list(self.machines))
         address = FIRST_POD + self.story.randrange(4000)
@@ -103,7 +103,7 @@ class Story(Cluster):
         """A command without a Service's address holds for all."""
         return getattr(command, "address", b"") not in {(VIP + 10 + each).packed for each in range(4)}
 
-    def seen(self):
+    def take_observations(self):
         kernel = self["n1"].kernel
         core = self["n1"].core
         deletions = self.deletions
@@ -130,7 +130,7 @@ def played(seed, *, intruder):
             if intruder and rng.random() < 0.3:
                 story.intrude(rng)
             story.run(STEP_S)
-            yield story.now, story.seen()
+            yield story.now, story.take_observations()
 
 
 @pytest.mark.heavy

@@ -328,7 +328,7 @@ class Trial:
         node = self.segment.nodes[fault.node]
         if not node.up:
             return
-        node.ports[fault.lan].at = self.segment.new_port()
+        node.ports[fault.lan].at = self.segment.allocate_port()
         self.near.ends(fault, self.segment.now)
         self.clients[fault.lan].replug(node)
         self.segment.note(node.name, "-- replug")

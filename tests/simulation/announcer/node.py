@@ -138,7 +138,7 @@ class Node:
         self.segment = segment
         self.name = f"n{number}"
         self.released = released
-        self.ports = {lan: Port(self.name, lan, segment.new_port()) for lan in segment.lans}
+        self.ports = {lan: Port(self.name, lan, segment.allocate_port()) for lan in segment.lans}
         self.up = False
         self.side = 0
         self.bursts = 0

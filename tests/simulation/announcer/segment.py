@@ -113,9 +113,9 @@ class Segment:
 
     def _host(self, name: str, mac: bytes, address: bytes, times: Times) -> Host:
         table = NeighbourTable(mac, address, times, self.rng, by_arp=self.wire.version == 4)
-        return Host(name, table, port=self.new_port(), every_s=self.rng.uniform(*EVERY_S))
+        return Host(name, table, port=self.allocate_port(), every_s=self.rng.uniform(*EVERY_S))
 
-    def new_port(self) -> int:
+    def allocate_port(self) -> int:
         """A port of the switch that nobody is at."""
         self._ports += 1
         return self._ports

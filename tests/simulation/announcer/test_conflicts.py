@@ -91,7 +91,7 @@ class Cluster(Trial):
     def ever_announced(self):
         return any(frame.sender_ip == each.packed for _, _, frame in self.frames for each in self.addresses)
 
-    def requests(self, seconds):
+    def run_and_capture_requests(self, seconds):
         """Run, and return the nodes' requests for the Services' addresses."""
         self.frames.clear()
         self.run(seconds)
@@ -112,10 +112,10 @@ class Cluster(Trial):
 @FAMILIES
 def test_an_address_is_polled_for_by_unicast_and_taken_after_ten_silent_seconds(version):
     cluster = Cluster(version=version).add(3, foreign=True)
-    polls = [frame.destination for frame in cluster.requests(30.0)]
+    polls = [frame.destination for frame in cluster.run_and_capture_requests(30.0)]
     assert polls == [OLD_MAC] * 3 * 30
     cluster.hold(None)
-    assert BROADCAST in {frame.destination for frame in cluster.requests(SILENCE_S)}
+    assert BROADCAST in {frame.destination for frame in cluster.run_and_capture_requests(SILENCE_S)}
     assert cluster.owners() == [0] * 3
     cluster.run(TAKEN_S - SILENCE_S)
     assert cluster.owners() == [1] * 3
@@ -127,7 +127,7 @@ def test_the_polls_follow_the_old_hosts_failover_even_if_another_node_is_elected
     cluster.old_host_fails_over()
     cluster.suffer("die", cluster.elected(), 5.0, then=15.0)
     assert not cluster.ever_announced()
-    assert {frame.destination for frame in cluster.requests(5.0)} == {STANDBY_MAC}
+    assert {frame.destination for frame in cluster.run_and_capture_requests(5.0)} == {STANDBY_MAC}
 
 
 def test_the_wait_ends_when_a_speaker_replaces_the_program_on_its_node():
@@ -204,7 +204,7 @@ def test_the_polls_for_many_addresses_are_bounded(limit, count, most):
     cluster = Cluster(nodes=1, arp_limit=limit).add(count, foreign=True)
     cluster.run(5.0)
     cluster.hold(None)
-    cluster.requests(SILENCE_S)
+    cluster.run_and_capture_requests(SILENCE_S)
     times = [at for at, _, _ in cluster.frames]
     assert max(bisect_left(times, at + 1) - number for number, at in enumerate(times)) <= most
     assert cluster.owners() == [0] * count

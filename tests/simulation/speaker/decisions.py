@@ -151,7 +151,7 @@ class Speaker:
 
     # Results
 
-    def settled(self):
+    def settle_and_read(self):
         """All that the speaker has decided and shows once every wait is over, by subject."""
         for _ in range(3):
             self.decide(after_s=WARMUP_S + 1)

@@ -31,8 +31,8 @@ def differences(simulation, history):
         played = simulation()
         for each in history:
             getattr(played, each.action)(**each.arguments)
-        has = played.settled()
-        fresh = played.fresh_start().settled()
+        has = played.settle_and_read()
+        fresh = played.fresh_start().settle_and_read()
     except Exception as error:  # noqa: BLE001 - the report has the traceback
         function = traceback.extract_tb(error.__traceback__)[-1].name
         return {f"{type(error).__name__} in {function}": traceback.format_exc()}

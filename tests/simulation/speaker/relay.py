@@ -140,7 +140,7 @@ class FaultyCluster(Cluster):
             action(*arguments)
         self._run_until(end)
 
-    def settled(self):
+    def settle_and_read(self):
         """Each node's rule elements, decisions and gauges after all faults have ended, by subject."""
         self.wait(max((at - self.now for at, *_ in self._agenda), default=0) + REST_S)
         return {

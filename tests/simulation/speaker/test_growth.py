@@ -52,7 +52,7 @@ def run_and_measure_growth(churn):
     for first in (0, CYCLES):
         for number in range(first, first + CYCLES):
             churn.cycle(number)
-        counts.append(sizes(churn.at_rest()))
+        counts.append(sizes(churn.come_to_rest()))
     return dict(counts[1] - counts[0])
 
 
@@ -85,8 +85,8 @@ class DecisionChurn:
             remove(subject)
             speaker.decide()
 
-    def at_rest(self):
-        self.speaker.settled()
+    def come_to_rest(self):
+        self.speaker.settle_and_read()
         return self.speaker.decider, self.speaker.bgp, self.speaker.layer2
 
 
@@ -131,7 +131,7 @@ class RelayChurn:
             cluster.wait(0.5)
         del cluster.members[node]
 
-    def at_rest(self):
+    def come_to_rest(self):
         self.cluster.wait(REST_S)
         return self.cluster["n1"].decider, self.cluster["n1"].core
 
@@ -149,15 +149,15 @@ class ControllerChurn:
         cluster.apply(builders.resources(builders.pool(name, f"198.18.1.{2 * number}/31")))
         wish = {POOL_ANNOTATIONS[0]: "missing"} if number % 3 == 0 else {}
         cluster.put(builders.service(name, namespace=name, annotations=wish))
-        cluster.after(0)
+        cluster.run_and_read_ips(0)
         if number % 2:
             cluster.apply(builders.resources())
-            cluster.after(1 if number % 4 == 1 else 60)
+            cluster.run_and_read_ips(1 if number % 4 == 1 else 60)
         cluster.core.remove_service(f"{name}/{name}")
         cluster.core.remove_namespace(name)
 
-    def at_rest(self):
-        self.cluster.after(REST_S)
+    def come_to_rest(self):
+        self.cluster.run_and_read_ips(REST_S)
         return [self.cluster.core]
 
 

@@ -75,7 +75,7 @@ class Bench:
         self.events = [event for event in self.events if not isinstance(event, kind)]
         return found
 
-    def counters(self) -> Counters:
+    def run_and_count(self) -> Counters:
         """The totals that the events told so far, added up."""
         self.run(DROPS_S + 3.0)
         addresses: dict[IPv4Address, AddressCounters] = {}

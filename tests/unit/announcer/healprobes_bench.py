@@ -40,7 +40,7 @@ class Bench:
             self.neighbours.ring, self.neighbours.members, self.neighbours.sender, random.Random(1).randbytes
         )
 
-    def rounds(self, count: int) -> list[bytes]:
+    def run_rounds(self, count: int) -> list[bytes]:
         """Where the questions of so many rounds go."""
         for _ in range(count):
             due = self.reunion.next_deadline()

@@ -23,7 +23,7 @@ def test_counters_of_an_address() -> None:
     bench = Bench(VIP)
     bench.ask()
     bench.ask()
-    counted = bench.counters().addresses[IPv4Address("198.18.1.0")]
+    counted = bench.run_and_count().addresses[IPv4Address("198.18.1.0")]
     assert counted == AddressCounters(requests_received=2, responses_sent=2, gratuitous_sent=2 + 6)
 
 
@@ -33,7 +33,7 @@ def test_failed_reply_is_received_but_not_sent() -> None:
     reply = bench.core.receive_frame(2, frame, now=bench.now)
     assert reply is not None
     bench.core.reply_sent(2, frame, success=False)
-    counters = bench.counters()
+    counters = bench.run_and_count()
     counted = counters.addresses[IPv4Address("198.18.1.0")]
     assert (counted.requests_received, counted.responses_sent) == (1, 0)
     assert counters.drops[DropReason.ERROR] == 1
@@ -62,7 +62,7 @@ def test_a_flood_is_counted_before_it_takes_much_memory() -> None:
             break
     bench.step(0.0)
     assert not bench.core.busy
-    assert bench.counters().addresses[IPv4Address("198.18.1.0")].requests_received == asked
+    assert bench.run_and_count().addresses[IPv4Address("198.18.1.0")].requests_received == asked
 
 
 def test_every_drop_reason_is_counted() -> None:
@@ -88,7 +88,7 @@ def test_every_drop_reason_is_counted() -> None:
     assert bench.core.receive_frame(2, hello, now=bench.now) is None
     bench.core.receive_command(LimitArp(0, bench.now, 10), now=bench.now)
     assert not all(bench.ask() for _ in range(10))
-    assert bench.counters().drops == dict.fromkeys(DropReason, 1)
+    assert bench.run_and_count().drops == dict.fromkeys(DropReason, 1)
 
 
 def test_counters_come_once_a_second_and_only_when_they_moved() -> None:
@@ -110,7 +110,7 @@ def test_what_was_only_dropped_is_told_every_fifteen_seconds() -> None:
         bench.ask(OTHER)
         bench.step(0.1)
     assert len(bench.take(Counters)) == 2
-    assert bench.counters().drops[DropReason.NOT_ANNOUNCED] == 301
+    assert bench.run_and_count().drops[DropReason.NOT_ANNOUNCED] == 301
 
 
 def test_counters_survive_withdrawal() -> None:
@@ -119,7 +119,7 @@ def test_counters_survive_withdrawal() -> None:
     bench.core.receive_command(Remove(0, bench.now, (VIP,)), now=bench.now)
     bench.core.receive_command(Add(0, bench.now, (VIP,)), now=bench.now)
     bench.ask()
-    assert bench.counters().addresses[IPv4Address("198.18.1.0")].requests_received == 2
+    assert bench.run_and_count().addresses[IPv4Address("198.18.1.0")].requests_received == 2
 
 
 def test_long_reports_are_cut_and_finished_later() -> None:

@@ -19,7 +19,7 @@ def command(bench, kind, *fields):
 
 
 def requests(bench, address):
-    return bench.counters().addresses[IPv4Address(address)].requests_received
+    return bench.run_and_count().addresses[IPv4Address(address)].requests_received
 
 
 def test_counters_continue_until_the_address_is_forgotten():

@@ -28,24 +28,24 @@ def bench() -> Bench:
 
 def test_the_first_answer_and_the_first_after_a_silence_tell(bench: Bench) -> None:
     bench.reunion.start_probing([N2], bench.now)
-    assert bench.rounds(1) == [mac(2)]
+    assert bench.run_rounds(1) == [mac(2)]
     assert bench.reunion.handle_answer(N2, bench.now)
-    bench.rounds(1)
+    bench.run_rounds(1)
     assert not bench.reunion.handle_answer(N2, bench.now), "its ring is cut, not its wire"
-    bench.rounds(2)
+    bench.run_rounds(2)
     assert not bench.reunion.handle_answer(N2, bench.now), "one frame was lost"
-    bench.rounds(3)
+    bench.run_rounds(3)
     assert bench.reunion.handle_answer(N2, bench.now)
 
 
 def test_who_says_goodbye_and_goes_on_answering_was_not_cut_off(bench: Bench) -> None:
     bench.reunion.start_probing([N2], bench.now, left=True)
-    bench.rounds(1)
+    bench.run_rounds(1)
     assert not bench.reunion.handle_answer(N2, bench.now), "it hands over"
-    bench.rounds(3)
+    bench.run_rounds(3)
     assert not bench.reunion.handle_answer(N2, bench.now), "it was restarted"
     bench.now += RESTARTED_S
-    bench.rounds(1)
+    bench.run_rounds(1)
     assert bench.reunion.handle_answer(N2, bench.now), "it started anew behind a cut, perhaps"
 
 
@@ -66,9 +66,9 @@ def test_who_comes_back_after_a_goodbye_was_behind_no_cut(bench: Bench) -> None:
 def test_only_who_was_asked_has_a_nonce(bench: Bench) -> None:
     bench.reunion.start_probing([N2], bench.now)
     assert bench.reunion.nonce(N2) is None
-    bench.rounds(1)
+    bench.run_rounds(1)
     first = bench.reunion.nonce(N2)
-    bench.rounds(1)
+    bench.run_rounds(1)
     assert first is not None
     assert bench.reunion.nonce(N2) not in (None, first)
     assert bench.reunion.nonce(NAMES[1]) is None
@@ -77,17 +77,17 @@ def test_only_who_was_asked_has_a_nonce(bench: Bench) -> None:
 
 def test_many_are_asked_in_turn(bench: Bench) -> None:
     bench.reunion.start_probing(NAMES, bench.now)
-    assert len(bench.rounds(1)) == MEMBERS_PER_ROUND
-    asked = Counter(bench.rounds(5 * len(NAMES)))
+    assert len(bench.run_rounds(1)) == MEMBERS_PER_ROUND
+    asked = Counter(bench.run_rounds(5 * len(NAMES)))
     assert set(asked.values()) == {5 * MEMBERS_PER_ROUND}
 
 
 def test_who_is_back_and_who_stayed_away_too_long_is_asked_no_more(bench: Bench) -> None:
     bench.reunion.start_probing(NAMES[:2], bench.now)
     bench.reunion.handle_joins([N2], bench.now)
-    assert bench.rounds(1) == [mac(3)]
+    assert bench.run_rounds(1) == [mac(3)]
     bench.now += KEPT_S + 1.0
-    assert bench.rounds(2) == []
+    assert bench.run_rounds(2) == []
     assert bench.reunion.next_deadline() is None
 
 
@@ -95,9 +95,9 @@ def test_who_is_back_and_who_stayed_away_too_long_is_asked_no_more(bench: Bench)
 def test_all_who_live_ask_together_as_often_as_one_alone(bench: Bench, living: int) -> None:
     bench.neighbours.ring.set_alive(NAMES[1 : 1 + living], alive=True)
     bench.reunion.start_probing([N2], bench.now)
-    bench.rounds(1)
+    bench.run_rounds(1)
     begun = bench.now
-    asked = len(bench.rounds(100))
+    asked = len(bench.run_rounds(100))
     assert asked * (1 + living) == pytest.approx((bench.now - begun) / PROBE_S, rel=0.15)
 
 
@@ -172,14 +172,14 @@ def test_the_records_of_leaves_starts_and_deaths_are_bounded(bench: Bench) -> No
 def test_single_lost_probes_after_a_leave_are_no_silence(bench: Bench, replies: int) -> None:
     bench.reunion.start_probing([N2], bench.now, left=True)
     for pause in (*[0.0] * replies, RESTARTED_S):
-        bench.rounds(SILENT)
+        bench.run_rounds(SILENT)
         assert not bench.reunion.handle_answer(N2, bench.now + pause)
 
 
 def test_a_hello_ends_a_silence_again_after_a_real_reply(bench: Bench) -> None:
     bench.reunion.start_probing([N2], bench.now)
     for _ in range(2):
-        bench.rounds(SILENT + 1)
+        bench.run_rounds(SILENT + 1)
         assert bench.reunion.handle_hello(N2, bench.now)
         bench.reunion.handle_answer(N2, bench.now)
 
@@ -199,7 +199,7 @@ def test_a_lone_node_probes_each_of_a_few_members_in_every_round_on_every_interf
     bench.neighbours.sender.frames.clear()
     for _ in range(2):
         bench.reunion.start_probing(NAMES[:2], bench.now)
-        assert sorted(bench.rounds(1)) == [mac(2), mac(3), mac(99)]
+        assert sorted(bench.run_rounds(1)) == [mac(2), mac(3), mac(99)]
         assert bench.reunion.next_deadline() == pytest.approx(bench.now + PROBE_S)
 
 
@@ -207,5 +207,5 @@ def test_a_member_that_stayed_away_too_long_is_forgotten_without_delaying_others
     bench.reunion.start_probing([N2], bench.now)
     bench.now += KEPT_S + 1
     bench.reunion.start_probing(NAMES[1:2], bench.now)
-    assert bench.rounds(1) == [mac(3)]
+    assert bench.run_rounds(1) == [mac(3)]
     assert not bench.reunion.handle_hello(N2, bench.now)

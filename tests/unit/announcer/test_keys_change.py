@@ -40,7 +40,7 @@ class Member:
         answers = [self.core.receive_frame(2, frame, now=now) for frame in frames]
         return [answer for answer in answers if answer is not None]
 
-    def says(self, now: float) -> list[bytes]:
+    def tick_and_take_frames(self, now: float) -> list[bytes]:
         self.core.observe(now)
         self.core.receive_command(Renew(0, now), now=now)
         self.core.handle_timer(now)
@@ -72,7 +72,7 @@ def test_it_gets_its_addresses_as_soon_as_the_other_has_the_later_key() -> None:
         while now < end:
             now = round(now + STEP_S, 6)
             for one, other in ((owner, starts), (starts, owner)):
-                frames = one.says(now)
+                frames = one.tick_and_take_frames(now)
                 while frames:
                     frames = other.hears(frames, now)
                     one, other = other, one  # noqa: PLW2901 - answers go back and forth
@@ -177,14 +177,14 @@ def test_what_goes_to_everybody_is_signed_once_where_all_were_heard_with_our_fir
 def test_a_hello_costs_a_second_frame_only_while_somebody_may_need_it() -> None:
     member = Member(1, b"32 bytes", b"16 bytes")
     other = Signer("n2", [b"32 bytes", b"16 bytes"])
-    member.says(0.0)
+    member.tick_and_take_frames(0.0)
     own = bytes([198, 18, 0, 12])
     mac = bytes([2, 0, 0, 0, 0, 2])
     hello = Said(b"\xff" * 6, mac, 1, mac, own, bytes(6), own)
     member.hears([other.sign(hello, Kind.HELLO)], 0.1)
     member.core.receive_command(Members(0, 0.1, True, (other.hash,)), now=0.1)
-    member.says(0.1)
-    said = [frame for step in range(1, 700) for frame in member.says(0.1 + step * 0.1)]
+    member.tick_and_take_frames(0.1)
+    said = [frame for step in range(1, 700) for frame in member.tick_and_take_frames(0.1 + step * 0.1)]
     kinds = [trailer.kind for frame in said if (trailer := signed.read(arp.trailer(frame))) is not None]
     assert kinds.count(Kind.HELLO) == 2, "one every 30 s"
 
@@ -200,7 +200,7 @@ def test_members_that_hold_both_keys_end_up_with_the_first_one_and_one_frame() -
     for step in range(1, 700):
         now = step * 0.1
         for speaker, listener in ((one, other), (other, one)):
-            frames = speaker.says(now)
+            frames = speaker.tick_and_take_frames(now)
             said += [(now, frame) for frame in frames]
             while frames:
                 frames = listener.hears(frames, now)

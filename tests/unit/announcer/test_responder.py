@@ -217,7 +217,7 @@ def test_gap_drops_what_queued_up_until_resumed() -> None:
     assert isinstance(stalled, Stalled)
     assert stalled.at == bench.now
     assert stalled.seconds == pytest.approx(0.6)
-    assert bench.counters().drops[DropReason.STALLED] == 2
+    assert bench.run_and_count().drops[DropReason.STALLED] == 2
 
 
 def test_gap_of_a_quarter_second_is_none() -> None:
@@ -342,7 +342,7 @@ def test_a_request_of_its_own_is_no_gratuitous_frame() -> None:
     bench.core.receive_command(Remove(0, bench.now, (VIP,)), now=bench.now)
     before = len(bench.sent)
     bench.core.receive_command(Add(0, bench.now, (VIP,)), now=bench.now)
-    counters = bench.counters().addresses[IPv4Address(VIP)]
+    counters = bench.run_and_count().addresses[IPv4Address(VIP)]
     assert any(frame.destination == ASKER for frame in bench.sent[before:])
     assert counters.gratuitous_sent == sum(frame.destination == arp.BROADCAST for frame in bench.sent)
 

@@ -25,9 +25,9 @@ class Cluster:
     def apply(self, config):
         self.config = config
         self.core.take_config(config)
-        return self.after(0)
+        return self.run_and_read_ips(0)
 
-    def after(self, seconds):
+    def run_and_read_ips(self, seconds):
         """The addresses of Service web then."""
         self.now += seconds
         self.core.handle_timer(self.now)

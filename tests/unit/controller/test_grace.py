@@ -37,12 +37,12 @@ def test_a_service_is_renumbered_only_after_the_grace_period(pools, then, restar
     cluster = Cluster(resources(A), service())
     cluster.apply(resources(*pools))
     cluster = cluster.restarted() if restart else cluster
-    cluster.after(GRACE_S / 2)
+    cluster.run_and_read_ips(GRACE_S / 2)
     cluster.apply(resources(*pools))
-    assert cluster.after(GRACE_S / 2 - 0.25) == [A0]
+    assert cluster.run_and_read_ips(GRACE_S / 2 - 0.25) == [A0]
     assert [each for each in cluster.events if each[1] != "IPAllocated"] == [("Normal", "WaitingForPool")]
     assert (cluster.core.config_error, list(cluster.core.grace.waiting)) == (None, ["default/web"])
-    assert cluster.after(0.25) == then
+    assert cluster.run_and_read_ips(0.25) == then
     assert cluster.core.grace.waiting == {}
 
 
@@ -51,20 +51,20 @@ def test_others_get_addresses_meanwhile_but_not_this_one_and_the_next_period_is_
     cluster.apply(resources(pool("a", A1)))
     for name, spec in (("new", {}), ("greedy", {"loadBalancerIP": A0}), ("any", {})):
         cluster.put(service(name, **spec))
-    cluster.after(GRACE_S - 1)
+    cluster.run_and_read_ips(GRACE_S - 1)
     assert cluster.ips("new") == [A1]
     assert cluster.apply(resources(pool("a", A1), pool("z", A0))) == [A0]
     assert (cluster.ips("greedy"), cluster.ips("any")) == ([], [])
     assert cluster.services["web"].metadata.annotations[FROM] == "z"
     cluster.apply(resources())
-    assert cluster.after(GRACE_S - 1) == [A0]
+    assert cluster.run_and_read_ips(GRACE_S - 1) == [A0]
 
 
 def test_a_renamed_pool_waits_for_the_annotation_of_the_service():
     cluster = Cluster(resources(A), service(annotations={POOL: "a"}))
     assert cluster.apply(resources(B, pool("z", f"{A0}/31"))) == [A0]
     cluster.put(patched(cluster.services["web"], [LoadBalancerIngress(A0)], {POOL: "z"}))
-    assert cluster.after(1) == [A0]
+    assert cluster.run_and_read_ips(1) == [A0]
     assert cluster.core.grace.waiting == {}
 
 
@@ -72,11 +72,11 @@ def test_a_renamed_pool_waits_for_the_annotation_of_the_service():
 def test_a_pool_that_is_reserved_waits_for_the_label_of_the_service(labels, then):
     cluster = Cluster(resources(A, B), service())
     assert cluster.apply(resources(kept(A, apps="web"), B)) == [A0]
-    assert cluster.after(GRACE_S - 1) == [A0]
+    assert cluster.run_and_read_ips(GRACE_S - 1) == [A0]
     web = cluster.services["web"]
     cluster.put(replace(web, metadata=replace(web.metadata, labels=labels)))
-    cluster.after(0)
-    assert cluster.after(1) == then
+    cluster.run_and_read_ips(0)
+    assert cluster.run_and_read_ips(1) == then
     assert cluster.core.grace.waiting == {}
 
 
@@ -85,22 +85,22 @@ def test_a_service_that_asks_for_something_else_does_not_wait(wish):
     cluster = Cluster(resources(A), service())
     cluster.apply(resources(B))
     cluster.put(patched(cluster.services["web"], [LoadBalancerIngress(A0)], wish))
-    assert cluster.after(0) == [B0]
+    assert cluster.run_and_read_ips(0) == [B0]
 
 
 def test_the_period_does_not_run_while_the_pools_are_refused():
     cluster = Cluster(resources(A), service())
     cluster.apply(resources(B))
     cluster.apply(Refusal("overlap", resources(B), "resources"))
-    assert cluster.after(2 * GRACE_S) == [A0]
+    assert cluster.run_and_read_ips(2 * GRACE_S) == [A0]
     assert cluster.apply(Refusal("no Secret", resources(B), "resources", bgp_only=True)) == [A0]
-    assert cluster.after(GRACE_S) == [B0]
+    assert cluster.run_and_read_ips(GRACE_S) == [B0]
 
 
 def test_a_renumbered_family_keeps_its_place_and_the_other_its_address():
     cluster = Cluster(resources(pool("a", A0, SIX)), dual())
     assert cluster.apply(resources(pool("a", B0, SIX))) == [A0, SIX]
-    assert cluster.after(GRACE_S) == [B0, SIX]
+    assert cluster.run_and_read_ips(GRACE_S) == [B0, SIX]
 
 
 def test_an_address_of_another_load_balancer_has_no_grace_period():
@@ -112,7 +112,7 @@ def test_the_address_of_a_contested_status_is_stored_in_the_service(config):
     cluster = Cluster(config, service(ingress=[A1]))
     assert RESERVED not in cluster.services["web"].metadata.annotations
     cluster.put(patched(cluster.services["web"], [LoadBalancerIngress(FOREIGN)], {}))
-    cluster.after(0)
+    cluster.run_and_read_ips(0)
     overwritten = patched(cluster.services["web"], [LoadBalancerIngress(FOREIGN)], {})
     assert overwritten.metadata.annotations[RESERVED] == A1
     again = Cluster(config, service("a"), service("b"), overwritten)
@@ -153,10 +153,10 @@ def test_a_replaced_pool_keeps_its_last_address_for_the_service_that_requests_th
     cluster = Cluster(resources(pool("a", A0)), service(annotations={POOL: "a"}), service("any"))
     cluster.apply(resources(pool("a", B0), *renamed))
     cluster = cluster.restarted() if restart else cluster
-    assert cluster.after(GRACE_S - 1) == [A0]
+    assert cluster.run_and_read_ips(GRACE_S - 1) == [A0]
     assert cluster.ips("any") == []
     assert f'"{B0}" is kept for default/web' in cluster.core.pending["default/any"].error
-    assert cluster.after(1) == [B0]
+    assert cluster.run_and_read_ips(1) == [B0]
 
 
 def test_a_requested_address_is_kept_while_the_other_family_waits():
@@ -166,7 +166,7 @@ def test_a_requested_address_is_kept_while_the_other_family_waits():
     cluster.put(patched(web, web.status.load_balancer.ingress, {"metallb.io/loadBalancerIPs": B0}))
     cluster.put(service("any"))
     assert cluster.apply(resources(pool("a", B0, "2001:2::200"))) == [A0, SIX]
-    assert cluster.after(GRACE_S) == [B0, "2001:2::200"]
+    assert cluster.run_and_read_ips(GRACE_S) == [B0, "2001:2::200"]
 
 
 @pytest.mark.parametrize("deleted", [False, True])
@@ -177,7 +177,7 @@ def test_the_kept_address_is_free_once_the_service_does_not_need_it(deleted):
         cluster.core.remove_service("default/web")
     else:
         cluster.apply(resources(pool("a", A0, B0)))
-    cluster.after(0)
+    cluster.run_and_read_ips(0)
     assert cluster.ips("any") == [B0]
 
 
@@ -186,24 +186,24 @@ def test_a_request_for_the_kept_address_wins_and_another_is_kept():
     cluster.apply(resources(pool("a", f"{B0}/31")))
     for each in (service("fixed", loadBalancerIP=B0), service("any")):
         cluster.put(each)
-    cluster.after(0)
-    assert cluster.after(GRACE_S) == ["198.18.2.1"]
+    cluster.run_and_read_ips(0)
+    assert cluster.run_and_read_ips(GRACE_S) == ["198.18.2.1"]
     assert cluster.ips("fixed") == [B0]
 
 
 def remove_pools_and_wait(cluster):
     cluster.apply(resources())
-    assert cluster.after(GRACE_S) == []
+    assert cluster.run_and_read_ips(GRACE_S) == []
 
 
 @pytest.mark.parametrize("restart", [False, True])
 def test_a_service_waits_for_its_own_pool_if_another_returns_first(restart):
     cluster = Cluster(resources(A, B), service(ingress=[B0]))
     remove_pools_and_wait(cluster)
-    cluster.after(3 * GRACE_S)
+    cluster.run_and_read_ips(3 * GRACE_S)
     cluster.apply(resources(A))
     cluster = cluster.restarted() if restart else cluster
-    assert cluster.after(GRACE_S - 1) == []
+    assert cluster.run_and_read_ips(GRACE_S - 1) == []
     assert "in case its pool returns" in cluster.core.pending["default/web"].error
     assert cluster.apply(resources(A, B)) == [B0]
     assert (cluster.core.pending, cluster.core.grace.waiting) == ({}, {})
@@ -220,11 +220,11 @@ def test_a_dual_stack_service_keeps_one_address_if_its_pool_returns_split_by_fam
 def test_the_period_starts_again_when_another_pool_returns_shortly_before_its_end(last, then):
     cluster = Cluster(resources(A, B), service(ingress=[B0]))
     cluster.apply(resources())
-    cluster.after(GRACE_S - 1)
+    cluster.run_and_read_ips(GRACE_S - 1)
     cluster.apply(resources(A))
-    assert cluster.after(GRACE_S - 1) == [B0]
+    assert cluster.run_and_read_ips(GRACE_S - 1) == [B0]
     cluster.apply(resources(*last))
-    assert cluster.after(1) == then
+    assert cluster.run_and_read_ips(1) == then
     assert cluster.core.grace.waiting == {}
 
 
@@ -234,16 +234,16 @@ def test_pools_that_come_and_go_prolong_the_period_only_to_twice_its_length():
     for _ in range(4):
         cluster.apply(resources())
         cluster.apply(resources(A))
-        held += cluster.after(GRACE_S / 2)
+        held += cluster.run_and_read_ips(GRACE_S / 2)
     assert held == [B0, B0, B0, A0]
 
 
 def test_the_deletion_of_another_pool_does_not_prolong_the_period():
     cluster = Cluster(resources(A, B), service())
     cluster.apply(resources(B))
-    cluster.after(GRACE_S - 1)
+    cluster.run_and_read_ips(GRACE_S - 1)
     cluster.apply(resources())
-    assert cluster.after(1) == []
+    assert cluster.run_and_read_ips(1) == []
 
 
 def apply_grace(grace, *current):
@@ -281,5 +281,5 @@ def test_a_service_that_is_no_load_balancer_any_more_forgets_its_former_address(
     cluster = Cluster(resources(A), service())
     remove_pools_and_wait(cluster)
     cluster.put(replace(cluster.services["web"], spec=service(type="ClusterIP").spec))
-    cluster.after(0)
+    cluster.run_and_read_ips(0)
     assert FORMER not in cluster.services["web"].metadata.annotations

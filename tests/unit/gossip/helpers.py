@@ -103,7 +103,7 @@ class Bench:
         self.now = end
         return outputs
 
-    def until_sent(self, kind: type[T], within: float = 5.0) -> tuple[Endpoint, T]:
+    def wait_until_sent(self, kind: type[T], within: float = 5.0) -> tuple[Endpoint, T]:
         """Let time pass until the node sends such a message; where to, and the message."""
         end = self.now + within
         while (deadline := self.node.next_deadline()) is not None and deadline <= end:
@@ -124,7 +124,7 @@ class Bench:
                 found += [(output.to, message) for message in decoded.messages]
         return found
 
-    def said(self, name: str) -> list[PacketMessage]:
+    def wait_for_gossip(self, name: str) -> list[PacketMessage]:
         """What the node would gossip about a member: waits for gossip and collects."""
         return [
             message

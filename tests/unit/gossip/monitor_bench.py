@@ -79,7 +79,7 @@ class MonitorBench(Bench):
     def revive(self, name, meta=META, incarnation=2):
         return self.tell(name, alive(name, self.numbers[name], incarnation, meta))
 
-    def probed(self, name, answer, *, proven=True):
+    def feed_wire_answer(self, name, answer, *, proven=True):
         self.node.wire_evidence(name, answer, own_link_proven=proven, now=self.now)
         return self.answer(self.node.take_outputs())
 
@@ -98,7 +98,7 @@ class MonitorBench(Bench):
             elif isinstance(each, Ping) and name not in self.down | self.hung:
                 log += self.tell(name, Ack(each.seq))
             elif isinstance(each, MemberDoubtful) and self.wire:
-                log += self.probed(name, self.wire)
+                log += self.feed_wire_answer(name, self.wire)
         return log
 
 

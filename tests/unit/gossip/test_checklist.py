@@ -67,7 +67,9 @@ def test_a_member_begins_at_incarnation_1_with_the_six_versions_of_its_ring(
     mine = table(receive_on_stream(bench, encode_push_pull([], join=True)))["me"]
     assert (mine.incarnation, mine.vsn.hex()) == (1, vsn)
     bench.hear(alive("b", 10, vsn=bytes.fromhex(vsn)))
-    assert [(m.incarnation, m.vsn.hex()) for m in bench.said("me") if isinstance(m, Alive)][:1] == [(1, vsn)]
+    assert [(m.incarnation, m.vsn.hex()) for m in bench.wait_for_gossip("me") if isinstance(m, Alive)][
+        :1
+    ] == [(1, vsn)]
 
 
 # 2. Addresses in the form in which they came
@@ -77,7 +79,7 @@ def test_our_address_has_one_form_and_those_of_others_stay_as_they_came() -> Non
     bench = Bench()
     message = Alive(1, "b", MAPPED, PORT, b"", VSN)
     bench.hear(message, alive("c", 11))
-    assert message in bench.said("b")
+    assert message in bench.wait_for_gossip("b")
     pushed = table(receive_on_stream(bench, encode_push_pull([], join=True)))
     assert {name: pushed[name].addr for name in ("me", "b", "c")} == {
         "me": address(1),
@@ -85,7 +87,7 @@ def test_our_address_has_one_form_and_those_of_others_stay_as_they_came() -> Non
         "c": address(11),
     }
     bench.hear(Suspect(1, "me", "b"))
-    assert {m.addr for m in bench.said("me") if isinstance(m, Alive)} == {address(1)}
+    assert {m.addr for m in bench.wait_for_gossip("me") if isinstance(m, Alive)} == {address(1)}
 
 
 # 3. Who is asked, and who is answered, at which address
@@ -161,7 +163,7 @@ def test_whatever_is_said_of_us_is_refuted_above_it_at_once(accuse: Callable[[Be
     (refuted,) = of(Refuted, accuse(bench))
     assert refuted.incarnation == 8
     assert bench.node.members()["me"].state is MemberState.ALIVE
-    assert alive("me", 1, incarnation=8) in bench.said("me")
+    assert alive("me", 1, incarnation=8) in bench.wait_for_gossip("me")
 
 
 # 6. What is accepted
@@ -329,7 +331,7 @@ def test_who_was_forgotten_is_named_and_can_be_joined_again() -> None:
 def test_after_the_goodbye_it_answers_on() -> None:
     bench = Bench(members=["b"])
     bench.node.leave(now=bench.now)
-    assert Dead(1, "me", "me") in bench.said("me")
+    assert Dead(1, "me", "me") in bench.wait_for_gossip("me")
     assert bench.node.members()["me"].state is MemberState.LEFT
     assert (SOURCE, Ack(1)) in bench.messages(bench.hear(Ping(1, "me")))
     (written,) = of(WriteStream, receive_on_stream(bench, encode(Ping(2, "me"))))

@@ -51,7 +51,7 @@ def test_an_ack_carries_the_payload_by_udp_and_none_by_tcp() -> None:
 
 def test_a_probe_tells_what_the_ack_carried_and_how_long_it_took() -> None:
     bench = Bench(members=["b"])
-    to, ping = bench.until_sent(Ping)
+    to, ping = bench.wait_until_sent(Ping)
     bench.now += 0.125
     (told,) = of(PingPayload, bench.hear(Ack(ping.seq, NEUTRAL), source=to))
     assert (told.member, told.payload) == ("b", NEUTRAL)
@@ -63,7 +63,7 @@ def test_a_probe_tells_what_the_ack_carried_and_how_long_it_took() -> None:
 
 def test_a_relayed_ack_measures_nothing() -> None:
     bench = Bench(members=["b", "c"])
-    _, ping = bench.until_sent(Ping)
+    _, ping = bench.wait_until_sent(Ping)
     bench.wait(0.6)
     assert not of(PingPayload, bench.hear(Ack(ping.seq, b"x")))
     assert bench.node.members()["b"].rtt_s is None

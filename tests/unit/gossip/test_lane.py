@@ -341,7 +341,7 @@ def test_a_verdict_of_the_lane_is_gossiped_when_the_ordinary_suspicion_is_over()
     live(made, 3.0, set())
     made.hear(Dead(1, "a", "b", fast=True), source=at(11))
     assert made.node.members()["a"].state is MemberState.DEAD
-    assert Suspect(1, "a", "b") in made.said("a")
+    assert Suspect(1, "a", "b") in made.wait_for_gossip("a")
     # Others confirm it, as in a ring without a lane; a plain member takes nothing but this for a death.
     made.hear(Suspect(1, "a", "c"), Suspect(1, "a", "p"))
     early = [message for _, message in made.messages(live(made, 3.5, {"a"}))]
@@ -355,12 +355,12 @@ def test_what_others_gossip_of_a_member_that_the_lane_found_dead_is_passed_on() 
     live(made, 3.0, set())
     made.hear(Dead(1, "a", "b", fast=True), source=at(11))
     live(made, 2.0, {"a"})
-    assert not made.said("a")
+    assert not made.wait_for_gossip("a")
     made.hear(Dead(1, "a", "p"))
-    assert Dead(1, "a", "p") in made.said("a")
+    assert Dead(1, "a", "p") in made.wait_for_gossip("a")
     live(made, 2.0, {"a"})
     made.hear(Dead(1, "a", "c"))
-    assert not made.said("a"), "once is enough"
+    assert not made.wait_for_gossip("a"), "once is enough"
 
 
 def test_who_is_accused_tells_all_at_once() -> None:

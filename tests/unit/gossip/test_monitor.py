@@ -132,7 +132,7 @@ def test_a_node_without_a_link_holds_back_and_probes_for_a_limited_time(wire):
     name = power_cut(ring)
     ring.wire = None
     log = ring.run(1.4)
-    ring.probed(name, wire, proven=False)
+    ring.feed_wire_answer(name, wire, proven=False)
     log += ring.run(_PROBED_MISSES + 5)
     assert len(log.of(MemberDoubtful)) == _PROBED_MISSES
     assert not any(each.delays for each in log.of(MemberDoubtful)[: CONFIG.misses - 1])
@@ -176,7 +176,7 @@ def test_a_tcp_ping_goes_out_halfway_and_its_slow_answer_restarts_the_count():
     ring.run(3)
     ring.node.receive_stream(opened.stream, encode(Ack(ping.seq)), now=ring.now)
     assert ring.node.counters.vetoes == 1
-    ring.probed(ping.node, WireAnswer.ANSWERED)
+    ring.feed_wire_answer(ping.node, WireAnswer.ANSWERED)
     assert ring.node.counters.vetoes == 1, "nothing is left to cancel"
     assert misses_until_suspected(ring) == CONFIG.misses_without_wire
 
@@ -188,11 +188,11 @@ def test_an_accused_member_is_monitored_until_any_probe_reaches_it():
     ring.run(0.13)
     assert accuse(ring, name).names(Ping) == [name]
     ring.tell(leaver, Dead(1, leaver, leaver))
-    ring.probed(name, WireAnswer.ANSWERED)
+    ring.feed_wire_answer(name, WireAnswer.ANSWERED)
     assert not ring.run(0.8).of(MemberDoubtful), "it has not had half an interval to answer"
     assert ring.run(1).names(MemberDoubtful) == [name]
     assert ring.node.without_echoes() == []
-    ring.probed(name, WireAnswer.ANSWERED)
+    ring.feed_wire_answer(name, WireAnswer.ANSWERED)
     assert name not in ring.run(1).names(Ping)
     assert ring.node.counters.vetoes == 1
 
@@ -385,7 +385,7 @@ def test_quick_accuses_at_the_arp_result_unless_the_node_is_isolated(others, cut
     ring.down = {name}
     ring.wire = WireAnswer.NO_WIRE
     ring.run(1.4)
-    assert bool(ring.probed(name, WireAnswer.SILENT).of(MemberSuspect)) == accused
+    assert bool(ring.feed_wire_answer(name, WireAnswer.SILENT).of(MemberSuspect)) == accused
 
 
 def test_quick_retries_end_with_an_answer():

@@ -58,7 +58,7 @@ def test_acks_carry_what_waits_to_be_gossiped() -> None:
 def test_an_answered_probe_accuses_nobody() -> None:
     bench = Bench(members=["b"])
     for _ in range(5):
-        to, ping = bench.until_sent(Ping)
+        to, ping = bench.wait_until_sent(Ping)
         assert to == Endpoint("198.18.0.10", PORT)
         assert (ping.node, ping.source_addr, ping.source_port, ping.source_node) == (
             "b",
@@ -72,14 +72,14 @@ def test_an_answered_probe_accuses_nobody() -> None:
 
 def test_an_ack_to_no_question_of_ours_proves_nothing() -> None:
     bench = Bench(NO_TCP, members=["b"])
-    _, ping = bench.until_sent(Ping)
+    _, ping = bench.wait_until_sent(Ping)
     bench.hear(Ack(ping.seq - 1), Ack(ping.seq + 1))
     assert of(MemberSuspect, bench.wait(1.0))
 
 
 def test_without_an_answer_relays_and_tcp_are_asked_and_the_member_is_suspected() -> None:
     bench = Bench(members=["b", "c", "d", "e", "f"])
-    to, ping = bench.until_sent(Ping)
+    to, ping = bench.wait_until_sent(Ping)
     outputs = bench.wait(0.5)
     asked = [(relay, m) for relay, m in bench.messages(outputs) if isinstance(m, IndirectPing)]
     assert len({relay for relay, _ in asked}) == 3
@@ -100,7 +100,7 @@ def test_without_an_answer_relays_and_tcp_are_asked_and_the_member_is_suspected(
 
 def test_nacks_of_living_relays_keep_our_own_health() -> None:
     bench = Bench(NO_TCP, members=["b", "c", "d", "e"])
-    _, ping = bench.until_sent(Ping)
+    _, ping = bench.wait_until_sent(Ping)
     bench.wait(0.6)
     bench.hear(Nack(ping.seq), Nack(ping.seq), Nack(ping.seq))
     assert of(MemberSuspect, bench.wait(0.5))
@@ -118,7 +118,7 @@ def versed(understood: int, config: SwimConfig | None = None) -> Bench:
 @pytest.mark.parametrize("understood", [3, 4, 5])
 def test_only_relays_that_know_nacks_are_asked_for_them(understood: int) -> None:
     bench = versed(understood)
-    bench.until_sent(Ping)
+    bench.wait_until_sent(Ping)
     asked = [m.nack for _, m in bench.messages(bench.wait(0.6)) if isinstance(m, IndirectPing)]
     assert asked == [understood >= 4] * 3
     assert of(MemberSuspect, bench.wait(0.5))
@@ -132,18 +132,18 @@ def test_only_members_that_answer_pings_by_tcp_are_asked_so_unless_it_is_off(
     understood: int, disabled: bool, dialled: int
 ) -> None:
     bench = versed(understood, SwimConfig(disable_tcp_pings=disabled))
-    bench.until_sent(Ping)
+    bench.wait_until_sent(Ping)
     assert len(of(OpenStream, bench.wait(0.6))) == dialled
 
 
 def test_a_ping_by_tcp_may_take_until_the_end_of_the_probe() -> None:
     bench = Bench(members="bcdef")
     bench.hear(Suspect(1, "me", "b"))
-    _, ping = bench.until_sent(Ping)
+    _, ping = bench.wait_until_sent(Ping)
     (opened,) = of(OpenStream, bench.wait(0.6))
     assert not of(CloseStream, bench.wait(1.35))
     assert CloseStream(opened.stream) in bench.wait(0.1)
-    _, ping = bench.until_sent(Ping)
+    _, ping = bench.wait_until_sent(Ping)
     scale = bench.node.health_score() + 1
     assert scale > 2
     (opened,) = of(OpenStream, bench.wait(0.6))
@@ -155,7 +155,7 @@ def test_a_ping_by_tcp_may_take_until_the_end_of_the_probe() -> None:
 
 def test_a_member_that_refuted_during_its_probe_is_not_suspected() -> None:
     bench = Bench(NO_TCP, members="bcdef")
-    to, ping = bench.until_sent(Ping)
+    to, ping = bench.wait_until_sent(Ping)
     bench.wait(0.6)
     bench.hear(alive(ping.node, int(to.host.rpartition(".")[2]), incarnation=2))
     bench.wait(0.35)
@@ -170,17 +170,17 @@ def test_of_the_ticks_that_a_slow_probe_missed_one_is_kept() -> None:
     for incarnation in (1, 2):
         bench.hear(Suspect(incarnation, "me", "b"))
     assert bench.node.health_score() == 2
-    _, slow = bench.until_sent(Ping)
+    _, slow = bench.wait_until_sent(Ping)
     began = bench.now
     bench.wait(2.3)
     at_once = [m for _, m in bench.messages(bench.hear(Ack(slow.seq))) if isinstance(m, Ping)]
     assert len(at_once) == 1
     assert at_once[0].node != slow.node
     assert not [m for _, m in bench.messages(bench.hear(Ack(at_once[0].seq))) if isinstance(m, Ping)]
-    _, after = bench.until_sent(Ping)
+    _, after = bench.wait_until_sent(Ping)
     assert bench.now == pytest.approx(began + 3.0)
     bench.hear(Ack(after.seq))
-    bench.until_sent(Ping)
+    bench.wait_until_sent(Ping)
     assert bench.now == pytest.approx(began + 4.0), "a tick that was used is not kept"
 
 
@@ -188,7 +188,7 @@ def test_relays_are_members_that_nobody_suspects() -> None:
     bench = Bench(NO_TCP, members="bcdefg")
     bench.hear(Suspect(1, "c", "x"), Dead(1, "d", "x"), Dead(1, "e", "e"))
     while True:
-        to, ping = bench.until_sent(Ping)
+        to, ping = bench.wait_until_sent(Ping)
         if ping.node != "c":
             break
         bench.hear(Ack(ping.seq))
@@ -198,7 +198,7 @@ def test_relays_are_members_that_nobody_suspects() -> None:
 
 def test_a_relayed_ack_counts() -> None:
     bench = Bench(members=["b", "c"])
-    _, ping = bench.until_sent(Ping)
+    _, ping = bench.wait_until_sent(Ping)
     bench.wait(0.9)
     bench.hear(Ack(ping.seq))
     assert not of(MemberSuspect, bench.wait(0.2))
@@ -207,7 +207,7 @@ def test_a_relayed_ack_counts() -> None:
 @pytest.mark.parametrize("config", [None, FAST], ids=["plain", "heartbeats"])
 def test_an_answer_by_tcp_counts(config: SwimConfig | None) -> None:
     bench = Bench(config, members=["b"])
-    _, ping = bench.until_sent(Ping)
+    _, ping = bench.wait_until_sent(Ping)
     (opened,) = of(OpenStream, bench.wait(0.6))
     bench.node.receive_stream(opened.stream, encode(Ack(ping.seq)), now=bench.now)
     outputs = bench.node.take_outputs()
@@ -219,7 +219,7 @@ def test_an_answer_by_tcp_counts(config: SwimConfig | None) -> None:
 
 def test_an_answer_by_tcp_with_another_number_does_not_count() -> None:
     bench = Bench(members=["b"])
-    _, ping = bench.until_sent(Ping)
+    _, ping = bench.wait_until_sent(Ping)
     (opened,) = of(OpenStream, bench.wait(0.6))
     bench.node.receive_stream(opened.stream, encode(Ack(ping.seq + 1)), now=bench.now)
     assert of(MemberSuspect, bench.wait(0.6))
@@ -274,14 +274,14 @@ def test_an_unhealthy_node_waits_longer_before_it_accuses() -> None:
     bench = Bench(NO_TCP, members=["b", "c"])
     bench.hear(Suspect(1, "me", "b"))
     assert bench.node.health_score() == 1
-    bench.until_sent(Ping)
+    bench.wait_until_sent(Ping)
     assert not of(MemberSuspect, bench.wait(1.9))
     assert of(MemberSuspect, bench.wait(0.2))
 
 
 def test_after_a_stall_the_relays_still_get_their_time() -> None:
     bench = Bench(NO_TCP, members=["b", "c", "d"])
-    _, ping = bench.until_sent(Ping)
+    _, ping = bench.wait_until_sent(Ping)
     bench.now += 5.0
     bench.node.handle_timer(bench.now)
     outputs = bench.node.take_outputs()
@@ -296,7 +296,7 @@ def test_every_member_is_probed_once_a_round() -> None:
     bench = Bench(members=names)
     seen = []
     for _ in range(20):
-        _, ping = bench.until_sent(Ping)
+        _, ping = bench.wait_until_sent(Ping)
         seen.append(ping.node)
         bench.hear(Ack(ping.seq))
     assert len(set(seen)) == 20
@@ -348,7 +348,7 @@ def test_an_ack_ends_its_probe_and_only_a_direct_one_measures_the_round_trip(del
     bench = Bench(SwimConfig(gossip_interval_s=3600.0, retransmit_mult=100), members="bc")
     bench.hear(Suspect(1, "me", "b"), Suspect(2, "me", "b"))
     timers = bench.node.deadlines()
-    _, ping = bench.until_sent(Ping)
+    _, ping = bench.wait_until_sent(Ping)
     opened = of(OpenStream, bench.wait(delay_s))
     assert bench.hear(Ack(ping.seq), Nack(ping.seq)) == [CloseStream(each.stream) for each in opened]
     assert (bench.node.deadlines(), bench.node.health_score(), bench.node.counters.probes) == (timers, 1, 1)
@@ -358,7 +358,7 @@ def test_an_ack_ends_its_probe_and_only_a_direct_one_measures_the_round_trip(del
 
 def test_each_missing_nack_counts_against_our_own_health():
     bench = Bench(NO_TCP, members="bcde")
-    _, ping = bench.until_sent(Ping)
+    _, ping = bench.wait_until_sent(Ping)
     bench.wait(0.6)
     bench.hear(Nack(ping.seq), Nack(ping.seq + 1))
     bench.wait(0.5)
@@ -368,11 +368,11 @@ def test_each_missing_nack_counts_against_our_own_health():
 @pytest.mark.parametrize(("stall_s", "next_s"), [(0.1, 0.5), (5.2, 5.7)])
 def test_probes_keep_their_period_after_a_delay_and_do_not_catch_up_after_a_stall(stall_s, next_s):
     bench = Bench(SwimConfig(probe_interval_s=0.5, probe_timeout_s=0.2), members="bc")
-    bench.hear(Ack(bench.until_sent(Ping, within=0.5)[1].seq))
+    bench.hear(Ack(bench.wait_until_sent(Ping, within=0.5)[1].seq))
     due = bench.now + 0.5
     bench.now = due + stall_s
     bench.wait_answered(0)
-    bench.until_sent(Ping)
+    bench.wait_until_sent(Ping)
     assert (bench.now - due, bench.node.counters.probes) == (pytest.approx(next_s), 3)
 
 

@@ -32,7 +32,7 @@ def test_alive_of_an_unknown_member_joins_and_is_passed_on() -> None:
     view = joined.view
     assert (view.name, view.address, view.port) == ("b", "198.18.0.10", PORT)
     assert (view.state, view.incarnation, view.meta, view.since) == (MemberState.ALIVE, 3, b"hello", START)
-    assert alive("b", 10, incarnation=3, meta=b"hello") in bench.said("b")
+    assert alive("b", 10, incarnation=3, meta=b"hello") in bench.wait_for_gossip("b")
 
 
 def test_a_mapped_address_is_shown_as_ipv4_and_passed_on_as_it_came() -> None:
@@ -41,7 +41,7 @@ def test_a_mapped_address_is_shown_as_ipv4_and_passed_on_as_it_came() -> None:
     message = Alive(1, "b", mapped, PORT, b"", bytes((1, 5, 2, 0, 0, 0)))
     (joined,) = of(MemberJoined, bench.hear(message))
     assert joined.view.endpoint == Endpoint("198.18.0.10", PORT)
-    assert message in bench.said("b")
+    assert message in bench.wait_for_gossip("b")
 
 
 @pytest.mark.parametrize("incarnation", [1, 2])
@@ -93,7 +93,7 @@ def test_an_accusation_is_refuted_above_its_own_number(kind: type[Suspect] | typ
     (refuted,) = of(Refuted, bench.hear(kind(7, "me", "b")))
     assert refuted == Refuted(8, "b", earlier_life=True)
     assert bench.node.members()["me"].state is MemberState.ALIVE
-    assert Alive(8, "me", address(1), PORT, b"", bytes((1, 5, 2, 0, 0, 0))) in bench.said("me")
+    assert Alive(8, "me", address(1), PORT, b"", bytes((1, 5, 2, 0, 0, 0))) in bench.wait_for_gossip("me")
     assert bench.node.health_score() == 1
 
 
@@ -108,7 +108,7 @@ def test_the_highest_incarnation_of_a_liar_is_survived() -> None:
     assert of(Refuted, bench.hear(Suspect(0xFFFFFFFF, "me", "b"))) == [
         Refuted(0xFFFFFFFF, "b", earlier_life=True)
     ]
-    assert bench.said("me")
+    assert bench.wait_for_gossip("me")
 
 
 def test_a_living_name_at_another_address_is_a_conflict() -> None:
@@ -236,7 +236,7 @@ def test_only_come_back_ends_a_goodbye() -> None:
     bench.wait_answered(5.0)
     assert bench.node.members()["me"].state is MemberState.LEFT
     bench.node.come_back(now=bench.now)
-    assert {m.incarnation for m in bench.said("me") if isinstance(m, Alive)} == {2}
+    assert {m.incarnation for m in bench.wait_for_gossip("me") if isinstance(m, Alive)} == {2}
     assert bench.node.members()["me"].state is MemberState.ALIVE
     # The goodbye of before is old news, and an accusation of now is answered.
     assert not of(Refuted, bench.hear(Dead(1, "me", "me")))
@@ -263,7 +263,9 @@ def test_meta_that_was_wanted_in_absence_is_said_at_the_return() -> None:
     bench.wait(10.0)
     assert bench.node.members()["me"].meta == b"1"
     bench.node.come_back(now=bench.now)
-    assert {(m.incarnation, m.meta) for m in bench.said("me") if isinstance(m, Alive)} == {(3, b"2")}
+    assert {(m.incarnation, m.meta) for m in bench.wait_for_gossip("me") if isinstance(m, Alive)} == {
+        (3, b"2")
+    }
 
 
 def test_leave_alone_is_over_at_once() -> None:

@@ -35,7 +35,7 @@ def suspected(bench: Bench, name: str) -> list[Output]:
 def asked_as_relay(bench: Bench, name: str) -> list[Output]:
     bench.hear(alive("other", 11))
     while True:
-        to, ping = bench.until_sent(Ping)
+        to, ping = bench.wait_until_sent(Ping)
         if to == OTHER:
             return bench.wait(0.6)
         bench.hear(Ack(ping.seq))

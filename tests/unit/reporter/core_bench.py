@@ -110,7 +110,7 @@ class Bench:
                 _, _, call, before, after = heapq.heappop(self._queue)
                 call(*before, self.now, *after)
 
-    def write(self, seconds=1):
+    def run_and_take_write(self, seconds=1):
         return self.run(seconds, lambda: self.core.take_write(self.now))
 
     def seen(self, kind):

@@ -48,7 +48,7 @@ def end(bench, write, status=HTTPStatus.OK, **options):
 def drain(bench):
     """All writes that are due now. Each succeeds, but no watch shows that."""
     found = []
-    while write := bench.write(0):
+    while write := bench.run_and_take_write(0):
         end(bench, write)
         found.append((write.kind, *sorted(write.pods)))
     return found
@@ -108,10 +108,10 @@ def test_most_inputs_wake_the_core_only_during_a_failure(bench, give, always):
 @pytest.mark.parametrize("kind", URGENT)
 def test_writes_wait_until_each_watch_has_caught_up(bench, kind):
     bench.core.set_watching(kind, False, bench.now)
-    assert not bench.write()
+    assert not bench.run_and_take_write()
     began = bench.now
     bench.core.set_watching(kind, True, began)
-    write = bench.write()
+    write = bench.run_and_take_write()
     assert (write.pods, bench.now) == ({"p3"}, began + CATCH_UP_S)
 
 
@@ -135,7 +135,7 @@ def test_a_write_is_repeated_only_if_it_would_be_sent_now(bench, fields, change,
     for each in bench, unsent:
         each.add_slice("t", "p1", "p3")
         each.change("p3", **fields)
-    write = bench.write()
+    write = bench.run_and_take_write()
     for each in bench, unsent:
         change(each)
     assert bench.core.decide_retry(write, bench.now).name == decision
@@ -145,7 +145,7 @@ def test_a_write_is_repeated_only_if_it_would_be_sent_now(bench, fields, change,
 def test_each_death_and_return_withdraws_the_last_write_and_ends_all_backoff(bench):
     bench.change("p3", **MARKED)
     for nodes in [(), ("n3",)] * 2:
-        write = bench.write(0)
+        write = bench.run_and_take_write(0)
         assert bench.core.decide_retry(write, bench.now) is RetryDecision.WANTED
         bench.cut(*nodes).run(3)
         assert bench.core.decide_retry(write, bench.now) is RetryDecision.WITHDRAWN
@@ -156,9 +156,9 @@ def test_each_death_and_return_withdraws_the_last_write_and_ends_all_backoff(ben
 def test_a_return_is_told_after_the_answer_to_its_last_removal(bench):
     bench.change("p3", **MARKED)
     bench.add_pod("other", "n3", **MARKED)
-    late = bench.write(0)
+    late = bench.run_and_take_write(0)
     bench.cut().run(1)
-    writes = [late, bench.write(0), bench.write(0)]
+    writes = [late, bench.run_and_take_write(0), bench.run_and_take_write(0)]
     for name in "p3", "other":
         bench.change(name, **RESTORED)
     for write in writes:
@@ -171,8 +171,8 @@ def test_a_mark_from_before_the_death_returns_after_a_pause_if_a_reporter_remove
     bench = Bench()
     bench.change("p3", **MARKED)
     cut_until_reported(bench, "n3").change("p3", **RESTORED, unmarked=True)
-    assert not bench.write(PAUSE_S[0] - FAST_S)
-    assert bench.write().kind == "pod"
+    assert not bench.run_and_take_write(PAUSE_S[0] - FAST_S)
+    assert bench.run_and_take_write().kind == "pod"
 
 
 def test_the_endpoints_of_a_marked_pod_do_not_wait_for_sticky_sessions(bench):
@@ -199,7 +199,7 @@ def test_the_configmaps_limits_delay_no_mark_but_a_429_of_a_mark_pauses_everythi
     for _ in range(2 * throttle.BURST):
         core.write_repeated(publication, bench.now)
     assert core.repeat_count == 2 * throttle.BURST
-    write = bench.write(0)
+    write = bench.run_and_take_write(0)
     core.write_throttled(write, 2.0, bench.now)
     bench.run(1)
     assert {core.decide_retry(each, bench.now) for each in (write, publication)} == {RetryDecision.HELD}
@@ -211,7 +211,7 @@ def test_a_namespace_is_charged_for_its_own_planning(bench, monkeypatch, cost):
     bench.core.view.steps += 1000
     bench.add_slice("t", "p3", service="d/s")
     bench.change("p3", **MARKED)
-    write = bench.write(0)
+    write = bench.run_and_take_write(0)
     assert {bench.core.decide_retry(write, bench.now) for _ in range(2)} == {RetryDecision.WANTED}
     if cost == "pods":
         for number in range(100):
@@ -219,7 +219,7 @@ def test_a_namespace_is_charged_for_its_own_planning(bench, monkeypatch, cost):
         assert bench.core.decide_retry(write, bench.now) is RetryDecision.WANTED
     else:
         bench.change("t", states=bytes([1] * 1000))
-        assert bench.write(0)
+        assert bench.run_and_take_write(0)
     assert bench.core.decide_retry(write, bench.now) is RetryDecision.HELD
 
 
@@ -237,7 +237,7 @@ def test_a_namespace_is_charged_for_its_own_planning(bench, monkeypatch, cost):
 def test_each_result_is_counted_and_a_repeated_error_is_shown_until_a_success(
     bench, status, result, obstacle
 ):
-    write = bench.write()
+    write = bench.run_and_take_write()
     for seconds in FAILING_S, FAST_S:
         assert not bench.core.obstacles.shown
         end(bench, write, status, error="why")
@@ -255,7 +255,7 @@ def test_each_result_is_counted_and_a_repeated_error_is_shown_until_a_success(
 @pytest.mark.parametrize("status", [HTTPStatus.CONFLICT, HTTPStatus.FORBIDDEN])
 def test_a_failure_that_is_over_leaves_no_trace_in_the_next(bench, status):
     for _ in range(2):
-        end(bench, bench.cut("n3").write(), status)
+        end(bench, bench.cut("n3").run_and_take_write(), status)
         bench.cut().run(1)
         assert not bench.seen(Refused)
 
@@ -273,14 +273,14 @@ def test_a_namespace_without_work_is_planned_again_when_it_changes(name):
     assert bench.core.take_write(bench.now) is None
     assert bench.core.view.steps == steps
     bench.put(before)
-    assert bench.write(0)
+    assert bench.run_and_take_write(0)
 
 
 def test_a_namespace_without_work_is_planned_again_when_another_node_dies():
     bench = cut_until_reported(Bench(5), "n3")
     assert drain(bench) == [("pod", "p3")]
     bench.cut("n3", "n4").run(2 * FAST_S)
-    assert bench.write(REPLAN_S / 2).node == "n4"
+    assert bench.run_and_take_write(REPLAN_S / 2).node == "n4"
 
 
 def test_two_nodes_with_two_namespaces_and_services_leave_and_return_together():

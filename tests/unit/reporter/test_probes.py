@@ -43,7 +43,7 @@ class Node(Bench):
     def serve(self, name, **fields):
         self.add_slice(f"s-{name}", self.add_pod(name, "n1", name[0], host_network=name[0] == "h", **fields))
 
-    def rounds(self, steps=1, default=ACCEPTED, **answers):
+    def run_rounds(self, steps=1, default=ACCEPTED, **answers):
         """Take steps of RETRY_S, with answers by address. Return the probed addresses by step."""
         found = {}
         for step in range(steps):
@@ -68,12 +68,12 @@ def pauses(rounds):
 def test_the_pause_doubles_while_a_target_fails_and_starts_anew_after_a_return(target, answer):
     node = Node("a")
     for _ in range(2):
-        found = pauses(node.rounds(250, **{target: answer}))
+        found = pauses(node.run_rounds(250, **{target: answer}))
         assert found[:6] == [RETRY_S * 2**each for each in range(6)]
         assert all(found[5] < each <= ROUTINE_S for each in found[6:])
         node.probes.recheck("n1")
-    assert all(ROUTINE_S / 2 < each <= ROUTINE_S for each in pauses(node.rounds(250)))
-    assert pauses(node.rounds(100, n1=RESET))[:2] == [RETRY_S, 2 * RETRY_S]
+    assert all(ROUTINE_S / 2 < each <= ROUTINE_S for each in pauses(node.run_rounds(250)))
+    assert pauses(node.run_rounds(100, n1=RESET))[:2] == [RETRY_S, 2 * RETRY_S]
 
 
 @pytest.mark.parametrize(
@@ -98,7 +98,7 @@ def test_what_the_answers_prove(pods, answers, answered, pod_network, unreachabl
         for _ in range(MISSES):
             assert probes.unreachable(()) == NOTHING
             node.now += ROUTINE_S
-            node.rounds(**answers)
+            node.run_rounds(**answers)
             assert probes.unreachable(["n1"]) == unreachable
         assert probes.unreachable(()) == unreachable
         assert (probes.has_answered("n1"), probes.knows_pod_network("n1")) == (answered, pod_network)
@@ -110,16 +110,16 @@ def test_only_ready_pods_are_expected_to_accept():
     node = Node("a", "b")
     for name, expected in ("a", PODS), ("b", NOTHING):
         node.change(name, ready=False)
-        node.rounds(10, None, n1=ACCEPTED)
+        node.run_rounds(10, None, n1=ACCEPTED)
         assert node.probes.unreachable(()) == expected
 
 
 def test_a_target_that_falls_silent_is_retried_and_then_forgotten():
     node = Node("a", "b")
-    node.rounds()
+    node.run_rounds()
     node.now += ROUTINE_S
-    assert (len(node.rounds(FORGET_MISSES, a=None)), node.targets()) == (FORGET_MISSES, ["a", "b"])
-    assert (len(node.rounds(5, a=None)), node.targets()) == (1, ["b"])
+    assert (len(node.run_rounds(FORGET_MISSES, a=None)), node.targets()) == (FORGET_MISSES, ["a", "b"])
+    assert (len(node.run_rounds(5, a=None)), node.targets()) == (1, ["b"])
 
 
 @pytest.mark.parametrize("order", [1, -1], ids=["hostNetwork first", "hostNetwork last"])
@@ -131,16 +131,16 @@ def test_the_targets_are_bounded_and_host_network_takes_no_namespaces_place(orde
             node.serve(name)
             node.probes.receive_answer(Probe("n1", name, 80, name, group), node.now)
     assert [*Counter(name[0] for name in node.targets()).values()] == [KNOWN_PODS] * (KNOWN_NAMESPACES + 1)
-    assert {*node.rounds()[0]} == {"n1", *node.targets()}
+    assert {*node.run_rounds()[0]} == {"n1", *node.targets()}
 
 
 @pytest.mark.parametrize("namespaces", [1, 5 * SEARCHED_PODS])
 def test_all_pods_are_tried_in_turn_before_they_count_as_unreachable(namespaces):
     pods = [f"{chr(0x100 + number % namespaces)}{number}" for number in range(5 * SEARCHED_PODS)]
     node = Node(*pods)
-    found = [*node.rounds(4, None, n1=ACCEPTED).values()]
+    found = [*node.run_rounds(4, None, n1=ACCEPTED).values()]
     assert (node.probes.unreachable(()), node.probes.unreachable(["n1"])) == (NOTHING, PODS)
-    found += node.rounds(1, None, n1=ACCEPTED).values()
+    found += node.run_rounds(1, None, n1=ACCEPTED).values()
     assert (set().union(*found), node.probes.unreachable(())) == ({"n1", *pods}, PODS)
     assert {name for _ in range(5) for name in node.targets()} == {*pods}
 
@@ -152,7 +152,7 @@ def test_large_namespaces_take_turns_too():
 
 def test_few_refusing_pods_are_kept_and_a_new_pod_is_tried_first():
     node = Node(*(f"a{number}" for number in range(SEARCHED_PODS + KNOWN_PODS)))
-    node.rounds(1, RESET)
+    node.run_rounds(1, RESET)
     node.serve("a-new")
     found = node.targets()
     assert (len(found), "a-new" in found) == (SEARCHED_PODS + KNOWN_PODS, True)
@@ -161,11 +161,11 @@ def test_few_refusing_pods_are_kept_and_a_new_pod_is_tried_first():
 def test_a_target_that_begins_to_refuse_is_replaced_soon_and_may_return():
     first, *others = (f"a{number}" for number in range(KNOWN_PODS + 1))
     node = Node(first, *others)
-    node.rounds()
+    node.run_rounds()
     node.now += ROUTINE_S
-    assert (list(node.rounds(5, a0=RESET)), node.targets()) == ([0, 1], others)
+    assert (list(node.run_rounds(5, a0=RESET)), node.targets()) == ([0, 1], others)
     node.delete(others.pop())
-    assert (list(node.rounds(5)), node.targets()) == ([0], [first, *others])
+    assert (list(node.run_rounds(5)), node.targets()) == ([0], [first, *others])
 
 
 CHANGES = {
@@ -193,21 +193,21 @@ CHANGES = {
 def test_which_changes_bring_the_next_probes_forward(change, early):
     node = Node("b", *(f"a{number}" for number in range(KNOWN_PODS)))
     node.add_slice("early", "b", uids="late")
-    node.rounds()
+    node.run_rounds()
     change(node)
     assert node.probes.take_routine_probes((), node.now + RETRY_S / 2) == []
-    assert list(node.rounds(5)) == [0] * early
+    assert list(node.run_rounds(5)) == [0] * early
 
 
 def test_a_node_with_a_new_address_must_answer_there():
     node = Node("a")
-    node.rounds()
+    node.run_rounds()
     late = node.probes.take_suspect_probes("n1")[0]
     node.probes.set_nodes({"n1": "new"})
     for probe in late, late._replace(node="gone"):
         node.probes.receive_answer(probe, node.now)
     assert not node.probes.has_answered("n1")
-    assert node.rounds(5) == {0: ["new", "a"]}
+    assert node.run_rounds(5) == {0: ["new", "a"]}
 
 
 def test_each_address_is_probed_at_a_tcp_port_of_its_family():

@@ -80,7 +80,7 @@ class Booted:
         )
         self.keeper = shell.BootKeeper(self.state, self.ring, self.lines.append, booted=booted)
 
-    def withholds(self, after=1.0):
+    def run_and_read_withheld(self, after=1.0):
         self.now += after
         self.ring.table.replace(view(name, "", meta=said.encode()) for name, said in self.others.items())
         self.keeper.update(self.now, tick=True)

@@ -43,7 +43,7 @@ class Server:
         self.others = dict.fromkeys(["n2", "n3", "n4"], RUNNING)
         self.keeper = ApiYield(SERVICE, self.state, self.ring, self.lines.append)
 
-    def owner(self, state, seconds, **others):
+    def run_and_read_owner(self, state, seconds, **others):
         """Let time pass with n1's server in this state, and return the address's owner. A member of None is dead."""
         self.others |= others
         alive = {name: said for name, said in self.others.items() if said is not None}
@@ -63,79 +63,88 @@ class Server:
 
 def test_it_yields_only_this_address_until_its_server_has_been_ready_for_a_while():
     server = Server()
-    assert server.owner("ready", 10) == "n1"
-    assert server.owner("notReady", CONFIRM_S - STEP_S) == "n1"
+    assert server.run_and_read_owner("ready", 10) == "n1"
+    assert server.run_and_read_owner("notReady", CONFIRM_S - STEP_S) == "n1"
     assert server.ring.advertised_meta.api_unready
-    assert server.owner("notReady", 0) == "n2"
+    assert server.run_and_read_owner("notReady", 0) == "n2"
     assert server.state.api_server.yields
     status = vip_status(ADDRESS, server.decider, [], str, api_yielded=server.ring.api_yielded)
     assert status.excluded["n1"] == "apiServerNotReady"
     assert server.state._member(view("n1", "", meta=server.ring.advertised_meta.encode())).lost == ()
-    assert server.owner("ready", HOLD_S - STEP_S) == "n2"
-    assert server.owner("ready", 0) == "n1"
+    assert server.run_and_read_owner("ready", HOLD_S - STEP_S) == "n2"
+    assert server.run_and_read_owner("ready", 0) == "n1"
     events = [line.event for line in server.lines]
     assert events == ["apiServerNotReady", "apiYieldStarted", "apiServerReady", "apiYieldEnded"]
 
 
 def test_an_earlier_release_reads_the_yield_without_the_new_fields():
     server = Server()
-    server.owner("notReady", 10)
+    server.run_and_read_owner("notReady", 10)
     earlier = replace(server.ring.advertised_meta, api_unready=False, api_yielded=())
     assert lost_by(Meta.decode(earlier.encode())) == {ip_network(ADDRESS)}
 
 
 @pytest.mark.parametrize("others", [UNREADY, WAITING, YIELDING, None])
 def test_it_keeps_the_address_if_no_other_server_is_ready(others):
-    assert Server().owner("notReady", 100, n2=others, n3=others) == "n1"
+    assert Server().run_and_read_owner("notReady", 100, n2=others, n3=others) == "n1"
 
 
 def test_it_keeps_the_address_if_the_servers_notice_a_common_fault_and_its_end_one_after_the_other():
     server = Server()
-    assert server.owner("notReady", CONFIRM_S - STEP_S) == "n1"
-    assert server.owner("notReady", 100, n2=UNREADY, n3=UNREADY) == "n1"
-    assert server.owner("notReady", SETTLE_S - STEP_S, n2=RUNNING) == "n1"
-    assert server.owner("ready", 100) == "n1"
+    assert server.run_and_read_owner("notReady", CONFIRM_S - STEP_S) == "n1"
+    assert server.run_and_read_owner("notReady", 100, n2=UNREADY, n3=UNREADY) == "n1"
+    assert server.run_and_read_owner("notReady", SETTLE_S - STEP_S, n2=RUNNING) == "n1"
+    assert server.run_and_read_owner("ready", 100) == "n1"
 
 
 def test_a_yielded_address_stays_with_its_new_owner_when_all_servers_fail():
     server = Server()
-    assert server.owner("notReady", 10) == "n2"
-    assert server.owner("notReady", 100, n2=UNREADY, n3=UNREADY) == "n2"
-    assert server.owner("ready", CONFIRM_S) == "n1", "the only ready server does not wait for the hold time"
+    assert server.run_and_read_owner("notReady", 10) == "n2"
+    assert server.run_and_read_owner("notReady", 100, n2=UNREADY, n3=UNREADY) == "n2"
+    assert server.run_and_read_owner("ready", CONFIRM_S) == "n1", (
+        "the only ready server does not wait for the hold time"
+    )
 
 
 def test_it_takes_the_address_back_at_once_if_that_would_have_no_owner():
     server = Server()
-    assert server.owner("notReady", 10) == "n2"
-    assert server.owner("notReady", 0, n2=None, n3=YIELDING) == "n1"
+    assert server.run_and_read_owner("notReady", 10) == "n2"
+    assert server.run_and_read_owner("notReady", 0, n2=None, n3=YIELDING) == "n1"
 
 
 def test_a_server_that_cannot_be_checked_or_fails_single_checks_keeps_the_address():
     server = Server()
-    assert server.owner("unchecked", 100) == "n1"
+    assert server.run_and_read_owner("unchecked", 100) == "n1"
     for _ in range(10):
-        assert server.owner("notReady", 1) == server.owner("ready", 1) == "n1"
+        assert server.run_and_read_owner("notReady", 1) == server.run_and_read_owner("ready", 1) == "n1"
 
 
 def test_a_server_that_keeps_failing_waits_longer_each_time():
     server = Server()
     for hold_s in (30, 60, 120, 240, 480, LONGEST_HOLD_S, LONGEST_HOLD_S):
-        assert server.owner("notReady", 10) == server.owner("ready", hold_s - 1) == "n2"
-        assert server.owner("ready", 1) == "n1"
-    server.owner("ready", LONGEST_HOLD_S)
-    assert (server.owner("notReady", 10), server.owner("ready", HOLD_S)) == ("n2", "n1")
+        assert (
+            server.run_and_read_owner("notReady", 10)
+            == server.run_and_read_owner("ready", hold_s - 1)
+            == "n2"
+        )
+        assert server.run_and_read_owner("ready", 1) == "n1"
+    server.run_and_read_owner("ready", LONGEST_HOLD_S)
+    assert (server.run_and_read_owner("notReady", 10), server.run_and_read_owner("ready", HOLD_S)) == (
+        "n2",
+        "n1",
+    )
 
 
 def test_it_yields_nothing_beside_a_member_that_cannot_read_single_prefixes():
-    assert Server().owner("notReady", 100, n4=replace(RUNNING, lost=None)) == "n1"
+    assert Server().run_and_read_owner("notReady", 100, n4=replace(RUNNING, lost=None)) == "n1"
 
 
 def test_a_ready_server_does_not_wait_while_the_owner_is_in_maintenance():
     server = Server()
-    assert server.owner("notReady", 10, n3=YIELDING) == "n2"
+    assert server.run_and_read_owner("notReady", 10, n3=YIELDING) == "n2"
     server.decider.set_node(edited(node("n2"), {"metadata labels": {MAINTENANCE_LABEL: "true"}}))
-    assert server.owner("notReady", 10) == "n2"
-    assert server.owner("ready", CONFIRM_S) == "n1"
+    assert server.run_and_read_owner("notReady", 10) == "n2"
+    assert server.run_and_read_owner("ready", CONFIRM_S) == "n1"
 
 
 @pytest.mark.parametrize("further", [80, 6443])

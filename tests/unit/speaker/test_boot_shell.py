@@ -13,12 +13,16 @@ ELSEWHERE = ("198.18.1.250", "Local", {"n2": EVERYWHERE["n2"]})
 
 def test_with_only_local_services_a_node_takes_nothing_until_its_proxy_answers(cluster_ip):
     booted = Booted(decider(ELSEWHERE), n2=RUNNING)
-    assert (booted.withholds(), booted.withholds(0.1), booted.withholds(60)) == (ALL, ALL, ALL)
+    assert (
+        booted.run_and_read_withheld(),
+        booted.run_and_read_withheld(0.1),
+        booted.run_and_read_withheld(60),
+    ) == (ALL, ALL, ALL)
     assert booted.state.wait == WaitStatus(SERVICE_PROXY)
     assert first_reason(booted.state).code == Unready.SERVICE_PROXY
     assert [each.endpoint for each in cluster_ip.sent] == [(bytes([198, 19, 128, 1]), 443)] * 2
     cluster_ip.answers = cluster_ip.sent[-1:]
-    assert (booted.withholds(), booted.state.wait, booted.ring.advertised_meta.waiting) == (
+    assert (booted.run_and_read_withheld(), booted.state.wait, booted.ring.advertised_meta.waiting) == (
         NOTHING,
         None,
         False,
@@ -28,32 +32,36 @@ def test_with_only_local_services_a_node_takes_nothing_until_its_proxy_answers(c
 def test_the_rules_of_kube_proxy_are_proof_enough(cluster_ip):
     booted = Booted(decider(ELSEWHERE), n2=RUNNING)
     booted.ring.set_kube_proxy(frozenset({4}))
-    assert (booted.withholds(), cluster_ip.sent) == (NOTHING, [])
+    assert (booted.run_and_read_withheld(), cluster_ip.sent) == (NOTHING, [])
 
 
 def test_a_restart_does_not_ask_the_proxy(cluster_ip):
     restarted = Booted(decider(ELSEWHERE), booted=False, n2=RUNNING)
-    assert (restarted.withholds(), cluster_ip.sent) == (NOTHING, [])
+    assert (restarted.run_and_read_withheld(), cluster_ip.sent) == (NOTHING, [])
 
 
 def test_outside_a_pod_there_is_no_proxy_to_wait_for():
-    assert Booted(decider(ELSEWHERE), n2=RUNNING).withholds() == NOTHING
+    assert Booted(decider(ELSEWHERE), n2=RUNNING).run_and_read_withheld() == NOTHING
 
 
 def test_a_node_takes_nothing_while_its_own_pod_is_listed_but_silent():
     booted = Booted(decider(LOCAL), n2=RUNNING)
-    assert (booted.withholds(), booted.withholds(60)) == (ALL, ALL)
+    assert (booted.run_and_read_withheld(), booted.run_and_read_withheld(60)) == (ALL, ALL)
     assert booted.state.wait == WaitStatus(POD_NETWORK, ("n1",))
 
 
 def test_a_node_that_gave_up_says_so():
     booted = Booted(decider(WEB), n2=RUNNING)
-    assert (booted.withholds(), booted.withholds(70), booted.ring.advertised_meta.gave_up) == (
+    assert (
+        booted.run_and_read_withheld(),
+        booted.run_and_read_withheld(70),
+        booted.ring.advertised_meta.gave_up,
+    ) == (
         ALL,
         ALL,
         False,
     )
-    assert booted.withholds(BOOT_WAIT_S - 70) == NOTHING
+    assert booted.run_and_read_withheld(BOOT_WAIT_S - 70) == NOTHING
     assert (booted.ring.advertised_meta.waiting, booted.ring.advertised_meta.gave_up, booted.state.wait) == (
         False,
         True,
@@ -64,13 +72,13 @@ def test_a_node_that_gave_up_says_so():
 @pytest.mark.parametrize(("then", "withheld"), [(GAVE_UP, NOTHING), (RUNNING, ALL)])
 def test_in_a_cold_start_a_node_gives_way_only_to_one_with_proof(then, withheld):
     booted = Booted(decider(WEB), n2=WAITING)
-    assert booted.withholds() == NOTHING
+    assert booted.run_and_read_withheld() == NOTHING
     booted.others["n2"] = then
-    assert booted.withholds() == withheld
+    assert booted.run_and_read_withheld() == withheld
 
 
 def test_a_returning_node_leaves_its_addresses_to_one_that_gave_up_earlier():
-    assert Booted(decider(WEB), n2=GAVE_UP).withholds() == ALL
+    assert Booted(decider(WEB), n2=GAVE_UP).run_and_read_withheld() == ALL
 
 
 def test_a_late_configuration_does_not_make_the_node_eligible():
@@ -78,11 +86,11 @@ def test_a_late_configuration_does_not_make_the_node_eligible():
     config = made.config
     made.config = None
     booted = Booted(made, n2=RUNNING)
-    assert booted.withholds() == ALL
+    assert booted.run_and_read_withheld() == ALL
     made.set_config(config)
-    assert (booted.withholds(), made.pending) == (ALL, True)
+    assert (booted.run_and_read_withheld(), made.pending) == (ALL, True)
     settled(made)
-    assert booted.withholds() == ALL
+    assert booted.run_and_read_withheld() == ALL
 
 
 def test_a_cluster_without_a_configuration_has_ready_speakers():
@@ -90,17 +98,17 @@ def test_a_cluster_without_a_configuration_has_ready_speakers():
     config = made.config
     made.config = None
     booted = Booted(made, n2=WAITING)
-    booted.withholds()
+    booted.run_and_read_withheld()
     assert booted.state.why_not_ready() is None
     made.set_config(config)
-    assert booted.withholds() == NOTHING
+    assert booted.run_and_read_withheld() == NOTHING
 
 
 def test_prefixes_that_do_not_fit_cause_no_outage_and_are_reported():
     mixed = [(f"198.18.1.{each}", "Local", (EVERYWHERE, ONLY_HERE)[each % 2]) for each in range(200)]
     booted = Booted(decider(WEB, *mixed), n2=RUNNING)
-    assert booted.withholds() == NOTHING
+    assert booted.run_and_read_withheld() == NOTHING
     booted.others["n3"] = RUNNING
-    assert booted.withholds() == NOTHING
+    assert booted.run_and_read_withheld() == NOTHING
     assert booted.state.wait == WaitStatus(POD_NETWORK, ("n2",), keeps_addresses=True)
     assert [each.event for each in booted.lines] == ["waitingForPodNetwork", "bootWaitKeepsAddresses"]

@@ -29,7 +29,7 @@ class Bench:
         self.layer2 = layer2(self.speaker.state)
         self.layer2.heard(Counters({VIP: AddressCounters(3, 3, 5)}, {}))
 
-    def after(self, seconds):
+    def tick_and_take_forgotten(self, seconds):
         """Decide, and tick so much later. Return the addresses that the responder is told to forget."""
         self.speaker._perform(self.decider.take(time.monotonic()))
         self.layer2.tick(time.monotonic() + seconds)
@@ -47,16 +47,16 @@ def bench(monkeypatch):
 
 def test_both_processes_forget_the_counters_of_an_unused_address(bench):
     bench.decider.remove_service("default/web")
-    assert bench.after(UNUSED_S) == [{VIP}]
+    assert bench.tick_and_take_forgotten(UNUSED_S) == [{VIP}]
     assert not bench.layer2.facts.counters
 
 
 def test_the_counters_of_an_address_that_is_used_again_soon_continue(bench):
     bench.decider.remove_service("default/web")
-    assert bench.after(UNUSED_S / 2) == []
+    assert bench.tick_and_take_forgotten(UNUSED_S / 2) == []
     assert bench.requests() is None
     bench.decider.set_service(service("web", str(VIP)))
-    assert bench.after(2 * UNUSED_S) == []
+    assert bench.tick_and_take_forgotten(2 * UNUSED_S) == []
     assert bench.requests() == 3
 
 
@@ -64,22 +64,22 @@ def test_the_counters_of_an_address_that_has_moved_stay(bench):
     bench.decider.set_node(node("n2"))
     bench.decider.set_slice(piece("web", "n2"))
     bench.decider.set_members(["n2"], "memberJoined")
-    assert bench.after(2 * UNUSED_S) == []
+    assert bench.tick_and_take_forgotten(2 * UNUSED_S) == []
     assert (bench.decider.owner(VIP), bench.requests()) == ("n2", 3)
 
 
 def test_who_had_an_address_first_is_forgotten_with_its_service_but_not_with_its_pods(bench):
     bench.decider.set_slice(piece("web", "n1", ready=False))
-    bench.after(0.0)
+    bench.tick_and_take_forgotten(0.0)
     assert bench.layer2._responder.histories_forgotten == []
     bench.decider.remove_service("default/web")
-    bench.after(0.0)
+    bench.tick_and_take_forgotten(0.0)
     assert bench.layer2._responder.histories_forgotten == [VIP]
 
 
 def test_counters_that_arrive_late_are_forgotten_too(bench):
     bench.layer2.heard(Counters({VIP + 1: AddressCounters(1, 1, 5)}, {}))
-    assert bench.after(UNUSED_S) == [{VIP + 1}]
+    assert bench.tick_and_take_forgotten(UNUSED_S) == [{VIP + 1}]
     assert list(bench.layer2.facts.counters) == [VIP]
 
 
@@ -93,9 +93,9 @@ def test_the_name_of_a_deleted_node_is_forgotten(bench, monkeypatch):
     for name in ("n2", "n3"):
         bench.decider.set_node(node(name))
         bench.layer2.node_seen(name)
-    bench.after(0.0)
+    bench.tick_and_take_forgotten(0.0)
     bench.decider.remove_node("n2")
-    bench.after(SWEEP_S)
+    bench.tick_and_take_forgotten(SWEEP_S)
     names = [bench.layer2.claims.name_of(name_hash(name)) for name in ("n2", "n3")]
     assert names == [name_hash("n2").hex(), "n3"]
 

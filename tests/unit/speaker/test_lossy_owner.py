@@ -68,7 +68,7 @@ class Owner:
             replace(booted.state, relay=self.relay, responders=[self.link]), self.ring, self.lines.append
         )
 
-    def keeps(self, quality, seconds=3):
+    def run_and_see_if_kept(self, quality, seconds=3):
         """Let time pass, and return whether n1 then owns `address`."""
         self.ring.path_qualities = lambda: dict.fromkeys(["n2", "n3"], quality)
         members = {"n1": RUNNING, **self.others}
@@ -86,22 +86,26 @@ class Owner:
 
 def test_it_yields_while_the_loss_lasts_and_for_the_hold_time():
     owner = Owner()
-    assert owner.keeps(LOSSY, 2)
-    assert not owner.keeps(LOSSY, 1)
+    assert owner.run_and_see_if_kept(LOSSY, 2)
+    assert not owner.run_and_see_if_kept(LOSSY, 1)
     assert (
         vip_status(owner.address, owner.decider, [], str, owner.ring.is_lossy).excluded["n1"] == "packetLoss"
     )
     assert not owner.ring.advertised_meta.waiting
-    assert not owner.keeps(PathQuality.IMPAIRED, 2 * HOLD_S)
-    assert not owner.keeps(CLEAN, HOLD_S - 1)
-    assert owner.keeps(CLEAN, 1)
+    assert not owner.run_and_see_if_kept(PathQuality.IMPAIRED, 2 * HOLD_S)
+    assert not owner.run_and_see_if_kept(CLEAN, HOLD_S - 1)
+    assert owner.run_and_see_if_kept(CLEAN, 1)
     assert [each.event for each in owner.lines] == ["lossYieldStarted", "lossYieldEnded"]
 
 
 def test_the_hold_time_doubles_if_the_loss_returns_with_the_address():
     owner = Owner()
     for hold_s in (HOLD_S, 2 * HOLD_S, 4 * HOLD_S):
-        assert (owner.keeps(LOSSY), owner.keeps(CLEAN, hold_s - 1), owner.keeps(CLEAN)) == (
+        assert (
+            owner.run_and_see_if_kept(LOSSY),
+            owner.run_and_see_if_kept(CLEAN, hold_s - 1),
+            owner.run_and_see_if_kept(CLEAN),
+        ) == (
             False,
             False,
             True,
@@ -115,29 +119,29 @@ def test_the_hold_time_doubles_if_the_loss_returns_with_the_address():
 )
 def test_it_yields_only_among_healthy_nodes(others):
     owner = Owner(**others)
-    assert (owner.keeps(LOSSY, 60), owner.lines) == (True, [])
+    assert (owner.run_and_see_if_kept(LOSSY, 60), owner.lines) == (True, [])
 
 
 def test_it_yields_only_if_the_relay_keeps_the_connections():
     owner = Owner()
     owner.relay.works = False
-    assert owner.keeps(LOSSY, 60)
+    assert owner.run_and_see_if_kept(LOSSY, 60)
     owner.relay.works = True
-    assert not owner.keeps(LOSSY)
+    assert not owner.run_and_see_if_kept(LOSSY)
 
 
 @pytest.mark.parametrize("gateway", [CLEAN, None])
 def test_it_yields_only_if_it_also_loses_packets_to_a_gateway(gateway):
     owner = Owner()
     owner.link.gateway = gateway
-    assert (owner.keeps(LOSSY, 60), owner.lines) == (True, [])
+    assert (owner.run_and_see_if_kept(LOSSY, 60), owner.lines) == (True, [])
     owner.link.gateway = LOSSY
-    assert not owner.keeps(LOSSY, 1)
+    assert not owner.run_and_see_if_kept(LOSSY, 1)
 
 
 def test_under_policy_cluster_an_address_stays_with_its_only_pods():
     owner = Owner("Cluster")
-    assert not owner.keeps(LOSSY)
+    assert not owner.run_and_see_if_kept(LOSSY)
     assert owner.decider.owner(ALONE) == "n1"
 
 
@@ -166,31 +170,31 @@ def test_it_does_not_begin_to_yield_for_an_address_that_stays(pods, yields):
 @pytest.mark.parametrize("trouble", [{"waiting": True}, {"eligible": False}, {"segments": (b"pool",)}])
 def test_it_takes_an_address_back_from_a_successor_that_cannot_serve(trouble):
     owner = Owner()
-    assert not owner.keeps(LOSSY)
+    assert not owner.run_and_see_if_kept(LOSSY)
     owner.others["n2"] = replace(RUNNING, **trouble)
-    assert owner.keeps(LOSSY, 1)
+    assert owner.run_and_see_if_kept(LOSSY, 1)
 
 
 def test_of_two_that_yield_one_stops_and_waits_for_its_turn():
     owner = Owner()
-    assert not owner.keeps(LOSSY)
+    assert not owner.run_and_see_if_kept(LOSSY)
     owner.others["n4"] = YIELDING
-    assert not owner.keeps(LOSSY)
+    assert not owner.run_and_see_if_kept(LOSSY)
     owner.others |= {"n0": YIELDING, "n4": RUNNING}
-    assert owner.keeps(LOSSY)
+    assert owner.run_and_see_if_kept(LOSSY)
     del owner.others["n0"]
-    assert (owner.keeps(LOSSY, TURN_S - 1), owner.keeps(LOSSY)) == (True, False)
+    assert (owner.run_and_see_if_kept(LOSSY, TURN_S - 1), owner.run_and_see_if_kept(LOSSY)) == (True, False)
 
 
 def test_an_overload_that_follows_the_address_is_taken_back_and_kept():
     owner = Owner()
-    assert not owner.keeps(LOSSY)
+    assert not owner.run_and_see_if_kept(LOSSY)
     owner.others["n3"] = naming("n2")
-    assert not owner.keeps(LOSSY, 10)
-    assert owner.keeps(CLEAN, 10)
+    assert not owner.run_and_see_if_kept(LOSSY, 10)
+    assert owner.run_and_see_if_kept(CLEAN, 10)
     owner.others["n3"] = naming("n1")
-    assert owner.keeps(LOSSY, 3 * HOLD_S)
-    assert (owner.keeps(CLEAN, HOLD_S), owner.keeps(LOSSY)) == (True, False)
+    assert owner.run_and_see_if_kept(LOSSY, 3 * HOLD_S)
+    assert (owner.run_and_see_if_kept(CLEAN, HOLD_S), owner.run_and_see_if_kept(LOSSY)) == (True, False)
 
 
 def test_the_journal_names_the_loss_and_no_failed_link():

@@ -22,31 +22,35 @@ NEVER_HAD = FLUSHED._replace(seen_here=False)
 def flushed(made=None, missing=FLUSHED, **others):
     """n1 has run for long, and has just noticed that the rules are missing."""
     node = Booted(made or decider(WEB), booted=False, **others)
-    assert (node.withholds(), node.withholds(10 * BOOT_WAIT_S)) == (NOTHING, NOTHING)
+    assert (node.run_and_read_withheld(), node.run_and_read_withheld(10 * BOOT_WAIT_S)) == (NOTHING, NOTHING)
     node.relay.missing = missing
-    assert node.withholds() == NOTHING
+    assert node.run_and_read_withheld() == NOTHING
     return node
 
 
 def test_a_node_without_rules_leaves_its_addresses_until_the_relay_is_back():
     node = flushed(n2=RUNNING)
-    assert (node.withholds(), node.withholds(10 * BOOT_WAIT_S)) == (ALL, ALL)
+    assert (node.run_and_read_withheld(), node.run_and_read_withheld(10 * BOOT_WAIT_S)) == (ALL, ALL)
     assert (node.state.wait, node.state.why_not_ready()) == (WaitStatus(KUBE_PROXY_LOST), None)
     assert samples(node.state)["vipring_kube_proxy_rules_lost", ()] == 1
     node.relay.missing = None
-    assert (node.withholds(), node.state.wait, node.ring.advertised_meta.waiting) == (ALL, None, True)
-    assert (node.withholds(AGAIN_S), node.ring.advertised_meta.waiting) == (NOTHING, False)
+    assert (node.run_and_read_withheld(), node.state.wait, node.ring.advertised_meta.waiting) == (
+        ALL,
+        None,
+        True,
+    )
+    assert (node.run_and_read_withheld(AGAIN_S), node.ring.advertised_meta.waiting) == (NOTHING, False)
     assert [each.event for each in node.lines] == ["kubeProxyLost", "serviceProxyRestored"]
 
 
 @pytest.mark.parametrize(("lost_syns", "withheld"), [(2, NOTHING), (100, ALL)])
 def test_a_few_lost_syns_move_nothing(cluster_ip, lost_syns, withheld):
     node = Booted(decider(WEB), booted=False, n2=RUNNING)
-    node.withholds()
+    node.run_and_read_withheld()
     node.relay.missing = FLUSHED
     for _ in range(8):
         cluster_ip.answers[:] = cluster_ip.sent[lost_syns:]
-        found = node.withholds(0.25)
+        found = node.run_and_read_withheld(0.25)
     assert found == withheld
 
 
@@ -56,23 +60,25 @@ def test_it_withdraws_the_routes_that_another_node_has():
     made = decider((shared, "Cluster", EVERYWHERE), (own, "Local", ONLY_HERE))
     node = flushed(made, n2=RUNNING)
     assert [bool(made.offers(ip_address(each))) for each in (shared, own)] == [True, True]
-    node.withholds()
+    node.run_and_read_withheld()
     assert [bool(settled(made).offers(ip_address(each))) for each in (shared, own)] == [False, True]
 
 
 def test_if_no_node_can_do_better_the_addresses_stay():
     node = flushed(n2=WAITING)
-    assert (node.withholds(), node.ring.advertised_meta.waiting) == (NOTHING, True)
+    assert (node.run_and_read_withheld(), node.ring.advertised_meta.waiting) == (NOTHING, True)
     assert node.state.wait == WaitStatus(KUBE_PROXY_LOST, keeps_addresses=True)
     node.others["n2"] = GAVE_UP
-    assert node.withholds() == ALL, "a NetworkPolicy may have ended every node's wait after its boot"
+    assert node.run_and_read_withheld() == ALL, (
+        "a NetworkPolicy may have ended every node's wait after its boot"
+    )
 
 
 def test_the_first_node_to_recover_has_no_hold_down():
     node = flushed(n2=WAITING)
-    node.withholds()
+    node.run_and_read_withheld()
     node.relay.missing = None
-    assert (node.withholds(), node.ring.advertised_meta.waiting) == (NOTHING, False)
+    assert (node.run_and_read_withheld(), node.ring.advertised_meta.waiting) == (NOTHING, False)
 
 
 def test_an_address_that_only_this_node_can_announce_stays():
@@ -81,41 +87,49 @@ def test_an_address_that_only_this_node_can_announce_stays():
     made = decider(
         *((str(left - n), "Cluster", EVERYWHERE) for n in range(20)), (str(kept), "Local", ONLY_HERE)
     )
-    prefixes = flushed(made, n2=RUNNING).withholds()
+    prefixes = flushed(made, n2=RUNNING).run_and_read_withheld()
     assert [any(address in each for each in prefixes) for address in (left, kept)] == [True, False]
 
 
 def test_prefixes_that_do_not_fit_leave_everything():
     mixed = [(f"198.18.1.{each}", "Local", (EVERYWHERE, ONLY_HERE)[each % 2]) for each in range(200)]
-    assert flushed(decider(*mixed), n2=RUNNING).withholds() == ALL
+    assert flushed(decider(*mixed), n2=RUNNING).run_and_read_withheld() == ALL
 
 
 @pytest.mark.parametrize("missing", [FLUSHED, NEVER_HAD])
 def test_a_node_with_another_proxy_keeps_its_addresses_also_while_the_api_server_is_down(cluster_ip, missing):
     node = flushed(missing=missing, n2=RUNNING)
     cluster_ip.answers = cluster_ip.sent[-1:]
-    assert node.withholds() == NOTHING
+    assert node.run_and_read_withheld() == NOTHING
     cluster_ip.answers = []
-    assert (node.withholds(600), node.state.wait, node.lines, len(cluster_ip.sent)) == (NOTHING, None, [], 1)
+    assert (node.run_and_read_withheld(600), node.state.wait, node.lines, len(cluster_ip.sent)) == (
+        NOTHING,
+        None,
+        [],
+        1,
+    )
 
 
 def test_kube_proxys_answer_in_another_ip_version_proves_nothing(cluster_ip):
     cluster_ip.answers = ["any"]
-    assert flushed(missing=MissingRules(frozenset({6}), seen_here=True), n2=RUNNING).withholds() == ALL
+    assert (
+        flushed(missing=MissingRules(frozenset({6}), seen_here=True), n2=RUNNING).run_and_read_withheld()
+        == ALL
+    )
 
 
 def test_a_speaker_that_restarts_after_the_flush_does_not_take_the_addresses_back(cluster_ip):
     node = Booted(decider(WEB), booted=False, n2=RUNNING)
     node.relay.missing = NEVER_HAD
     node.relay.blocked = True
-    node.withholds()
-    node.withholds()
+    node.run_and_read_withheld()
+    node.run_and_read_withheld()
     assert node.state.wait == WaitStatus(KUBE_PROXY)
-    assert (node.withholds(BOOT_WAIT_S), node.state.wait) == (ALL, WaitStatus(KUBE_PROXY_LOST))
+    assert (node.run_and_read_withheld(BOOT_WAIT_S), node.state.wait) == (ALL, WaitStatus(KUBE_PROXY_LOST))
 
 
 def test_without_a_probe_a_node_that_never_had_the_rules_may_have_another_proxy():
-    assert flushed(missing=NEVER_HAD, n2=RUNNING).withholds() == NOTHING
+    assert flushed(missing=NEVER_HAD, n2=RUNNING).run_and_read_withheld() == NOTHING
 
 
 @pytest.mark.parametrize(

@@ -28,12 +28,12 @@ class Bench:
             self.decider.set_service(service(f"s{number}", str(address)))
             self.decider.set_slice(piece(f"s{number}", "n1"))
         self.decide()
-        self.lines(*announcing(*ADDRESSES))
+        self.feed_and_tick(*announcing(*ADDRESSES))
 
     def decide(self):
         self.speaker._perform(self.decider.take(time.monotonic()))
 
-    def lines(self, *events, later_s=0.0):
+    def feed_and_tick(self, *events, later_s=0.0):
         """The log lines of these reports and of the next tick."""
         with capture_logs() as lines:
             for event in events:
@@ -47,7 +47,7 @@ class Bench:
         """The same as event and subject."""
         return [
             (line["event"], line.get("service") or line.get("interface") or line.get("addresses"))
-            for line in self.lines(*events, later_s=later_s)
+            for line in self.feed_and_tick(*events, later_s=later_s)
             if line["event"] not in ("claimChanged", "ownerChanged")
         ]
 
@@ -94,9 +94,9 @@ async def test_status_metrics_events_and_the_journal_still_show_the_interruption
 
     recorder = Recorder()
     bench.speaker._events.recorder = recorder
-    bench.lines(expiry())
+    bench.feed_and_tick(expiry())
     assert await shown() == (0, 0)
-    bench.lines(*announcing(*ADDRESSES))
+    bench.feed_and_tick(*announcing(*ADDRESSES))
     assert await shown() == (5, 6)
     resumed = 'announcing from node "n1", resumed: the speaker on n1 had stalled'
     assert [message for *_, message in recorder.events] == [resumed] * 6
@@ -117,15 +117,15 @@ async def test_status_metrics_events_and_the_journal_still_show_the_interruption
     ids=["held", "handed back", "conflict", "announced elsewhere"],
 )
 def test_an_address_that_another_had_is_logged_as_withdrawn_and_announced(bench, report):
-    bench.lines(expiry())
+    bench.feed_and_tick(expiry())
     assert sorted(bench.said(report)) == WITHDRAWN
     assert bench.said(*announcing(*REST)) == [("announcingResumed", 4)]
     assert sorted(bench.said(*announcing(VIP))) == ANNOUNCED
 
 
 def test_an_address_that_does_not_resume_is_logged_as_withdrawn(bench):
-    bench.lines(expiry(), *announcing(*REST))
-    *withdrawn, resumed = bench.lines(later_s=RESUME_S)
+    bench.feed_and_tick(expiry(), *announcing(*REST))
+    *withdrawn, resumed = bench.feed_and_tick(later_s=RESUME_S)
     assert [(line["event"], line["ip"], line["reason"]) for line in withdrawn] == [
         ("serviceWithdrawn", str(VIP), "leaseExpired")
     ] * 2
@@ -134,7 +134,7 @@ def test_an_address_that_does_not_resume_is_logged_as_withdrawn(bench):
 
 
 def test_a_service_that_is_deleted_meanwhile_is_logged_as_withdrawn(bench):
-    bench.lines(expiry())
+    bench.feed_and_tick(expiry())
     bench.decider.remove_service("default/s4")
     bench.decide()
     assert bench.said() == [("serviceWithdrawn", "default/s4")]
@@ -143,12 +143,12 @@ def test_a_service_that_is_deleted_meanwhile_is_logged_as_withdrawn(bench):
 def test_a_service_that_was_being_withdrawn_does_not_resume(bench):
     bench.decider.remove_service("default/s4")
     bench.decide()
-    bench.lines(expiry())
+    bench.feed_and_tick(expiry())
     assert bench.said(*announcing(ADDRESSES[4])) == [("serviceWithdrawn", "default/s4")]
 
 
 def test_a_new_service_and_a_new_interface_are_logged(bench):
-    bench.lines(expiry())
+    bench.feed_and_tick(expiry())
     bench.decider.set_service(service("new", str(VIP)))
     bench.decider.set_slice(piece("new", "n1"))
     bench.decide()

@@ -47,7 +47,7 @@ from tests.lab.support.relay.relay_hosts import (
     readable,
     wait,
 )
-from tests.lab.support.relay.reset_cases import DEAF, at_rest, is_reset
+from tests.lab.support.relay.reset_cases import DEAF, at_rest, wait_for_reset
 
 CASES = Cases()
 case = CASES.add
@@ -93,7 +93,7 @@ def send_notes(sender: Node, to: Node, vip: str, clients: Iterable[int]) -> None
 def usage(node: Node, **wanted) -> ListUsage:
     """Wait for a report in which the IPv4 list has these values."""
     while True:
-        for each in node.event(ClientListUsage).lists:
+        for each in node.take_event(ClientListUsage).lists:
             if each[:2] == (4, LIST) and each._replace(**wanted) == each:
                 return each
 
@@ -117,7 +117,7 @@ def vanish(net: Network, opened: list[Connection]) -> None:
 def probed(node: Node, total: int) -> None:
     count = 0
     while count < total:
-        count += node.event(ConnectionsReset).connections
+        count += node.take_event(ConnectionsReset).connections
     assert count == total
 
 
@@ -165,7 +165,7 @@ def idle_clients_of_a_dead_node_get_a_reset_and_no_other_does():
     b.commit(*b.state(c))
     net.move(b)
     b.child.send(ProbeClients(a.number))
-    assert [is_reset(each) for each in doomed] == [True, True]
+    assert [wait_for_reset(each) for each in doomed] == [True, True]
     probed(b, 2)
     wait("that they are forgotten", lambda: listed(b) == 2)
     b.child.send(ProbeClients(c.number))
@@ -194,7 +194,7 @@ def an_unanswered_syn_on_another_node_does_not_keep_a_client_from_its_reset():
     net.move(b)
     assert b.run("cat", "/proc/self/net/nf_conntrack").count("SYN_SENT") == 2
     b.child.send(ProbeClients(a.number))
-    assert [is_reset(each) for each in doomed] == [True, True]
+    assert [wait_for_reset(each) for each in doomed] == [True, True]
 
 
 @case
@@ -227,7 +227,7 @@ def a_full_list_costs_another_namespace_nothing():
     flooded = ip_address(VIP[4]) + 1
     others = [ClientList(flooded.packed, LIST + 1), ClientList((ip_address(VIP[6]) + 1).packed, LIST + 1)]
     b.commit(ServiceAddress(flooded.packed), *others)
-    assert {b.event(Available).version for _ in VERSIONS} == set(VERSIONS)
+    assert {b.take_event(Available).version for _ in VERSIONS} == set(VERSIONS)
     send_notes(a, b, str(flooded), range(FULL + 1000))
     assert listed(b, LIST + 1) == FULL
     doomed = connections(net)
@@ -235,7 +235,7 @@ def a_full_list_costs_another_namespace_nothing():
     b.commit(*b.state(None), *LISTS, *others, replace=True)
     net.move(b)
     b.child.send(ProbeClients(a.number))
-    assert [is_reset(each) for each in doomed] == [True, True]
+    assert [wait_for_reset(each) for each in doomed] == [True, True]
 
 
 @case
@@ -293,7 +293,7 @@ def vanished_clients_leave_a_full_list_and_living_ones_stay():
     b.commit(*b.state(c))
     net.move(b)
     b.child.send(ProbeClients(a.number))
-    assert all(map(is_reset, [*new, *old, *half_closed]))
+    assert all(map(wait_for_reset, [*new, *old, *half_closed]))
 
 
 @case

@@ -75,7 +75,7 @@ def single_datagrams(port: int = 80) -> list[SingleDatagrams]:
     return [SingleDatagrams(packed(VIP[version]), port) for version in VERSIONS]
 
 
-def queries_are_answered(net: Network, version: int, count: int = 1) -> set[Node]:
+def send_queries(net: Network, version: int, count: int = 1) -> set[Node]:
     """The nodes whose Pods get datagrams from new ports. Each datagram and its reply must arrive."""
     found = set()
     for _ in range(count):
@@ -88,7 +88,7 @@ def queries_are_answered(net: Network, version: int, count: int = 1) -> set[Node
 
 
 def proofs(sender: Node, other: Node, kind: Kind = Kind.PROOF) -> list[bool]:
-    return [sender.answered(other, version, kind) for version in VERSIONS]
+    return [sender.probe(other, version, kind) for version in VERSIONS]
 
 
 def connections(net: Network) -> list:
@@ -274,9 +274,9 @@ def proof_fails_where_relaying_would():
 
     # b reaches clients by another interface, as on a management network.
     b.ip(f"route replace default via {b.endpoint[4]}")
-    assert a.answered(b, 4)
+    assert a.probe(b, 4)
     b.sysctl("ipv4/conf/all/rp_filter", 1)
-    assert not a.answered(b, 4)
+    assert not a.probe(b, 4)
     b.sysctl("ipv4/conf/all/rp_filter", 0)
 
     b.sysctl("ipv4/ip_forward", 0)
@@ -310,7 +310,7 @@ def proofs_stay_on_the_segment():
     b.sysctl("ipv4/conf/all/send_redirects", 0)
     b.sysctl("ipv4/conf/eth0/send_redirects", 0)
     b.child.send(Remove(99))
-    b.event(Applied, serial=99)
+    b.take_event(Applied, serial=99)
     assert proofs(a, b) == NEITHER
     assert net.router.nft("list table inet watch").count("packets 0 ") == 3
 
@@ -321,7 +321,7 @@ def endpoint_probe():
     a, b = net.nodes
 
     def answers(port: int, *, refused: bool = False) -> list[bool]:
-        return [a.answered(b, version, Kind.ECHO, port, refused=refused) for version in VERSIONS]
+        return [a.probe(b, version, Kind.ECHO, port, refused=refused) for version in VERSIONS]
 
     b.nft("""table inet host { chain input { type filter hook input priority 0; policy drop;
         icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept; }; }""")
@@ -611,7 +611,7 @@ def a_single_datagram_gets_a_second_choice():
     a.proxy(c)
     a.commit(*avoided(c), *dropped(c), *single_datagrams())
     for version in VERSIONS:
-        assert queries_are_answered(net, version) == {b}
+        assert send_queries(net, version) == {b}
         with net.client.socket(version, socket.SOCK_DGRAM) as fragmented:
             fragmented.sendto(bytes(4000), (VIP[version], 80))
             assert b.datagrams.recv(5000) == bytes(4000)
@@ -653,7 +653,7 @@ def conntrack():
 
     def delete(node: Node, *, udp: bool) -> FlowsDeleted:
         a.child.send(*(DeleteFlows(packed(node.endpoint[version]), udp) for version in VERSIONS))
-        return a.event(FlowsDeleted)
+        return a.take_event(FlowsDeleted)
 
     # The first request may load a kernel module. If that slowed a count, the next would wait ten times as long.
     assert delete(b, udp=True) == (0, 0)
@@ -671,7 +671,7 @@ def conntrack():
     a.proxy(b)
     assert delete(c, udp=False) == (0, 0)
     a.child.send(DeleteFlows(packed(c.endpoint[4]), unreplied_udp=True))
-    assert a.event(FlowsDeleted) == (0, 1)
+    assert a.take_event(FlowsDeleted) == (0, 1)
     assert delete(c, udp=True) == (0, 2)
     assert [net.datagram(flow) for flow in flows] == [b, b]
     assert all(each.works() for each in established)

@@ -384,7 +384,7 @@ def sets_of_a_newer_nft_do_no_harm():
         add_set(version, "firewall", "banned")
         add_set(version, rules.TABLE, "live")
     net.group()
-    assert {b.event(Available).version for _ in VERSIONS} == set(VERSIONS)
+    assert {b.take_event(Available).version for _ in VERSIONS} == set(VERSIONS)
     b.child.stop()
     b.start()
     b.commit()

@@ -205,7 +205,7 @@ class Node(Host):
         saved = self.nft("list ruleset")
         return re.sub(r"dup to [\da-f.:]+( drop)?", "", saved) if os.environ.get(TEE) == "kernel" else saved
 
-    def event(self, kind: type, *requests, **fields: object):
+    def take_event(self, kind: type, *requests, **fields: object):
         """Take the oldest event of this kind with these fields. The requests are repeated until it comes."""
         deadline = time.monotonic() + PATIENCE_S
         while True:
@@ -228,7 +228,7 @@ class Node(Host):
     def commit(self, *entries, replace: bool = False) -> Applied:
         serial = next(self._serials)
         self.child.send(*entries, Commit(serial, replace))
-        return self.event(Applied, serial=serial)
+        return self.take_event(Applied, serial=serial)
 
     def state(self, successor: "Node | None", *, large: bool = False) -> list:
         entries = []
@@ -241,14 +241,14 @@ class Node(Host):
 
     def counters(self) -> Counters:
         self.child.send(ReadCounters())
-        return self.event(Counters)
+        return self.take_event(Counters)
 
     def established(self) -> int:
         """After a slow count the process skips requests. So this asks again, as the speaker does."""
         serial = next(self._serials)
-        return self.event(Connections, CountConnections(serial), serial=serial).established
+        return self.take_event(Connections, CountConnections(serial), serial=serial).established
 
-    def answered(
+    def probe(
         self,
         other: "Node",
         version: int,

@@ -90,22 +90,22 @@ def flush_and_restore():
     for damage in ("delete table {} vipring_relay", "flush table {} vipring_relay"):
         relayed = b.counters().relayed
         b.nft("\n".join(map(damage.format, IP.values())))
-        assert {b.event(Restored).version for _ in VERSIONS} == set(VERSIONS)
+        assert {b.take_event(Restored).version for _ in VERSIONS} == set(VERSIONS)
         assert move_and_check_survival(net, a, b) == BOTH
         assert b.counters().relayed > relayed
     # A firewall that loads a saved ruleset brings old elements back.
     b.commit(*b.state(None), replace=True)
     b.nft(f"flush ruleset\n{saved}")
-    assert {b.event(Restored).version for _ in VERSIONS} == set(VERSIONS)
+    assert {b.take_event(Restored).version for _ in VERSIONS} == set(VERSIONS)
     assert move_and_check_survival(net, a, b) == NEITHER
     # kube-proxy's rules go too, and come back later.
     net.group()
     b.events.clear()
     b.nft("flush ruleset")
-    b.event(Unavailable, version=6, reason=Reason.NO_KUBE_PROXY)
+    b.take_event(Unavailable, version=6, reason=Reason.NO_KUBE_PROXY)
     b.proxy(b)
     for version in VERSIONS:
-        b.event(Available, version=version)
+        b.take_event(Available, version=version)
     assert move_and_check_survival(net, a, b) == BOTH
 
 
@@ -117,13 +117,13 @@ def the_rules_stay_for_a_while_without_kube_proxys():
     opened = connections(net)
     a.nft("".join(f"flush chain {ip} kube-proxy services\n" for ip in IP.values()))
     a.commit()
-    assert {a.event(Available, proxy_missing=True).version for _ in VERSIONS} == set(VERSIONS)
+    assert {a.take_event(Available, proxy_missing=True).version for _ in VERSIONS} == set(VERSIONS)
     a.events.clear()
     net.move(b)
     assert proofs(b, a) == BOTH
     assert all(each.works() for each in opened)
     a.proxy(a)
-    assert {a.event(Available, proxy_missing=False).version for _ in VERSIONS} == set(VERSIONS)
+    assert {a.take_event(Available, proxy_missing=False).version for _ in VERSIONS} == set(VERSIONS)
     a.child.stop()
     events = []
     with a.entered():
@@ -149,7 +149,7 @@ def many_next_hops():
         assert not any(isinstance(event, Restored) for event in a.events)
         a.nft(f"delete element {IP[version]} vipring_relay iif_next_hops {{ eth0 . {first} }}")
         a.commit(*(hop._replace(present=False) for hop in hops[:1_000]))
-        a.event(Restored, version=version)
+        a.take_event(Restored, version=version)
         listed = a.nft(f"list map {IP[version]} vipring_relay iif_next_hops")
         assert listed.count(f": {ip_address(b.address[version])}") == listed.count('"eth0"') == 4_000
 
@@ -163,11 +163,11 @@ def other_tables_are_untouched():
     # A table of another release, with a set of another type.
     a.nft("table ip vipring_relay { set avoided { type inet_service; }; }")
     a.commit(*a.state(a), replace=True)
-    assert {a.event(Available).version for _ in VERSIONS} == set(VERSIONS)
+    assert {a.take_event(Available).version for _ in VERSIONS} == set(VERSIONS)
     a.child.stop()
     a.start()
     a.child.send(Remove(99))
-    a.event(Applied, serial=99)
+    a.take_event(Applied, serial=99)
     assert a.nft("list ruleset") == before
     with a.entered():
         # The files are missing until the modules of iptables-legacy are loaded.

@@ -128,12 +128,12 @@ def counted(node: Node, total: int) -> Counter:
     """Wait until so many resets are reported, and return them by death."""
     counts = Counter()
     while counts.total() < total:
-        event = node.event(ConnectionsReset)
+        event = node.take_event(ConnectionsReset)
         counts[event.death] += event.connections
     return counts
 
 
-def is_reset(connection: Connection, seconds: float = PATIENCE_S) -> bool:
+def wait_for_reset(connection: Connection, seconds: float = PATIENCE_S) -> bool:
     """Whether a client that sends nothing has got a reset."""
     if not readable([connection.client], seconds):
         return False
@@ -155,7 +155,7 @@ def idle_clients_of_every_kind_get_a_reset():
     opened = every_kind(net, a, b)
     b.nft(DEAF)
     a.child.send(ListConnections(1), *orders(b))
-    assert (found := [is_reset(each) for each in opened]) == [True] * len(opened), found
+    assert (found := [wait_for_reset(each) for each in opened]) == [True] * len(opened), found
     assert counted(a, len(opened)) == {1: len(opened)}
     wait("the deletion of the entries", lambda: a.established() == 0)
     assert listed(a) == 0
@@ -169,7 +169,7 @@ def a_pod_under_an_ingress_policy_gets_a_reset():
     opened = at_rest(every_kind(net, a, b))
     b.nft(DEAF)
     a.child.send(ListConnections(1), *orders(b))
-    assert (found := [is_reset(each) for each in opened]) == [True] * len(opened), found
+    assert (found := [wait_for_reset(each) for each in opened]) == [True] * len(opened), found
     assert counted(a, len(opened)) == {1: len(opened)}
 
 
@@ -179,7 +179,7 @@ def the_relay_resets_an_idle_client_of_a_load_balancer_and_no_other():
     opened = connections(net)
     others = [connect_directly(net, a.pod, b, version) for version in VERSIONS]
     silence_and_delete_flows(a, b)
-    assert [is_reset(each) for each in opened] == [True, True]
+    assert [wait_for_reset(each) for each in opened] == [True, True]
     assert counted(a, 2) == {0: 2}
     b.nft("delete table inet deaf")
     assert all(each.works() for each in others)
@@ -205,7 +205,7 @@ def a_pod_behind_a_bridge_with_br_netfilter_gets_a_reset():
         opened = at_rest(every_kind(net, a, b))
         b.nft(DEAF)
         a.child.send(ListConnections(death), *orders(b, death))
-        assert [is_reset(each) for each in opened] == [True] * len(opened), death
+        assert [wait_for_reset(each) for each in opened] == [True] * len(opened), death
         b.nft("delete table inet deaf")
         # The second round is that of k3s.
         ingress_policy(a)
@@ -223,7 +223,7 @@ def clients_behind_a_nat_router_and_a_firewall_get_a_reset():
         each.client.shutdown(socket.SHUT_WR)
         assert each.server.recv(1) == b""
     silence_and_delete_flows(a, b)
-    assert [is_reset(each) for each in opened] == [True] * len(opened)
+    assert [wait_for_reset(each) for each in opened] == [True] * len(opened)
 
 
 def end(host: str, port: int, *_) -> bytes:
@@ -279,7 +279,7 @@ def a_client_that_has_closed_its_own_direction_gets_a_reset():
         each.client.shutdown(socket.SHUT_WR)
         assert each.server.recv(1) == b""
     silence_and_delete_flows(a, b)
-    assert [is_reset(each) for each in opened] == [True, True]
+    assert [wait_for_reset(each) for each in opened] == [True, True]
 
 
 @case
@@ -292,7 +292,7 @@ def the_reset_reaches_a_client_whose_address_has_moved():
     net.move(c)
     b.nft(DEAF)
     a.child.send(ListConnections(1), *orders(b))
-    assert [is_reset(each) for each in opened] == [True, True]
+    assert [wait_for_reset(each) for each in opened] == [True, True]
 
 
 @case
@@ -304,14 +304,14 @@ def later_connections_other_ports_and_excepted_clients_stay():
     # Its reset shows that the list is complete.
     ports = tuple(each.client.getsockname()[1] for each in (*excepted, doomed[1]))
     a.child.send(*orders(b, port=8080, except_ports=ports))
-    assert is_reset(doomed[0])
+    assert wait_for_reset(doomed[0])
     later = connections(net)
     a.child.send(*orders(b, port=8080, except_ports=ports[:2]))
-    assert is_reset(doomed[1])
+    assert wait_for_reset(doomed[1])
     assert counted(a, 2) == {1: 2}
     assert all(each.works() for each in (*excepted, *later))
     a.child.send(*orders(b, port=8080))
-    assert [is_reset(each) for each in excepted] == [True, True]
+    assert [wait_for_reset(each) for each in excepted] == [True, True]
     assert counted(a, 2) == {1: 2}
     assert all(each.works() for each in later)
 
@@ -323,7 +323,7 @@ def a_new_connection_with_the_ports_of_a_listed_one_stays():
     witness = net.connect(4)
     ports = [each.client.getsockname()[1] for each in first]
     a.child.send(ListConnections(1), *orders(b, except_ports=tuple(ports)))
-    assert is_reset(witness)
+    assert wait_for_reset(witness)
     for each in first:
         each.server.close()
         assert each.client.recv(1) == b""
@@ -357,7 +357,7 @@ def a_stop_leaves_the_connections_whole():
     assert listed(a) == 0
     net.client.nft("delete table inet deaf")
     a.child.send(*orders(net.nodes[1]))
-    assert not any(is_reset(each, QUIET_S) for each in opened)
+    assert not any(wait_for_reset(each, QUIET_S) for each in opened)
     assert all(each.works() for each in opened)
 
 
@@ -367,7 +367,7 @@ def a_client_that_is_gone_gets_four_attempts_and_its_port_works_again():
     wait("the deletion of the entries", lambda: a.established() == 0)
     # Each gets four keepalive probes and three SYN-ACKs.
     assert "packets 14 " in net.client.nft("list table inet deaf")
-    assert [a.event(ConnectionsReset)[3:] for _ in opened] == [(0, 1), (0, 1)]
+    assert [a.take_event(ConnectionsReset)[3:] for _ in opened] == [(0, 1), (0, 1)]
     ports = [each.client.getsockname()[1] for each in opened]
     for each in opened:
         for end in each[:2]:
@@ -477,8 +477,8 @@ def the_probes_of_speakers_and_reporters_are_not_refused():
         refuse(a, b)
         with a.pod.entered():
             assert asyncio.run(answers_to_the_reporter(b)) == [Answer.ACCEPTED] * 2 * alive
-        assert [a.answered(b, version, Kind.ECHO, 8080) for version in VERSIONS] == [alive] * 2
-        assert not any(a.answered(b, version, Kind.ECHO, 8080, refused=True) for version in VERSIONS)
+        assert [a.probe(b, version, Kind.ECHO, 8080) for version in VERSIONS] == [alive] * 2
+        assert not any(a.probe(b, version, Kind.ECHO, 8080, refused=True) for version in VERSIONS)
         assert is_refused(start_dial(a.pod, b, 4), QUIET_S)
 
 

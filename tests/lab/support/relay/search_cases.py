@@ -238,7 +238,7 @@ def with_known_neighbours(net: Network) -> None:
         with net.router.socket(version) as caller:
             caller.connect_ex((node.address[version], 9))
         for other in net.nodes:
-            wait("an answer", lambda a=node, b=other, v=version: a is b or a.answered(b, v, Kind.ECHO))
+            wait("an answer", lambda a=node, b=other, v=version: a is b or a.probe(b, v, Kind.ECHO))
     for version in VERSIONS:
         with net.client.socket(version) as caller:
             caller.connect_ex((net.nodes[0].address[version], 9))
@@ -326,7 +326,7 @@ def another_services_entries_for_the_same_pod_change_nothing():
             *(kind(pod, address=vip) for kind in (Avoided, Rejected) for vip, pod in pairs),
         )
         a.child.send(*(DeleteFlows(pod, udp=True, tcp=True, address=vip) for vip, pod in pairs))
-        return a.event(FlowsDeleted)
+        return a.take_event(FlowsDeleted)
 
     assert give_up([packed(address(version, SERVICES, 2)) for version in VERSIONS]) == (0, 0)
     assert [each.works() for each in opened] == BOTH
@@ -375,7 +375,7 @@ def a_dead_owners_connection_is_reset_although_closed_ones_had_its_port():
     wait("the searches", lambda: noted(a, opened + living) and noted(b, opened))
     for node in (a, b):
         node.child.send(DeleteClosed())
-        assert node.event(FlowsDeleted).tcp
+        assert node.take_event(FlowsDeleted).tcp
     assert all(map(send_and_check_reset, opened))
     table = a.run("cat", "/proc/self/net/nf_conntrack")
     assert all(f" sport={each.client.getsockname()[1]} " in table for each in (untouched, *living))
@@ -441,7 +441,7 @@ def a_client_that_returns_from_the_same_port_reaches_a_living_pod():
     a.child.send(*(DeleteFlows(packed(b.endpoint[version]), tcp=True) for version in VERSIONS))
     deleted = 0
     while deleted < len(opened):
-        deleted += a.event(FlowsDeleted).tcp
+        deleted += a.take_event(FlowsDeleted).tcp
     assert [net.connect(version, port=port).node for version, port in zip(VERSIONS, ports, strict=True)] == [
         a,
         a,

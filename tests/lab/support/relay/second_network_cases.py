@@ -75,7 +75,7 @@ def announce(net: Network, owner: Node) -> None:
 
 
 def path_proofs(sender: Node, other: Node) -> list[bool]:
-    return [sender.answered(other, each, Kind.PATH, source=address(each, CLIENTS, 7)) for each in VERSIONS]
+    return [sender.probe(other, each, Kind.PATH, source=address(each, CLIENTS, 7)) for each in VERSIONS]
 
 
 @case
@@ -125,7 +125,7 @@ def a_path_proof_sends_nothing_to_its_source():
 def a_path_proof_that_was_only_forwarded_gets_no_reply():
     a, b = second_network(2).nodes
     b.child.send(Remove(99))
-    b.event(Applied, serial=99)
+    b.take_event(Applied, serial=99)
     replies = "icmp type echo-reply counter; icmpv6 type echo-reply counter;"
     a.nft(f"""table inet watch {{
         chain made {{ type filter hook output priority -300; {replies} }}

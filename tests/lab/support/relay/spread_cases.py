@@ -26,7 +26,7 @@ from tests.lab.support.relay.relay_cases import (
     close_in_order,
     close_unseen,
     closed_then_open,
-    queries_are_answered,
+    send_queries,
     single_datagrams,
 )
 from tests.lab.support.relay.relay_hosts import (
@@ -315,7 +315,7 @@ def second_choice_follows_the_bucket():
     assert nodes_of(opened) == {d, e}
     assert all_work(opened)
     assert net.total().second_choices > 0
-    assert all(queries_are_answered(net, version, 30) == {d, e} for version in VERSIONS)
+    assert all(send_queries(net, version, 30) == {d, e} for version in VERSIONS)
 
 
 @case

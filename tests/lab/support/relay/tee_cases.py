@@ -84,7 +84,7 @@ def a_changed_chain_is_restored():
     for damage in ("flush chain {0}", "insert rule {0} drop", "flush chain {0}; add rule {0} drop"):
         b.nft("\n".join(map(damage.format, chains)))
         b.commit()
-        assert {b.event(Restored).version for _ in VERSIONS} == set(VERSIONS)
+        assert {b.take_event(Restored).version for _ in VERSIONS} == set(VERSIONS)
         assert move_and_check_survival(net, a, b) == BOTH
     b.child.stop()
     b.nft("\n".join(f"flush chain {each}" for each in chains))

@@ -17,7 +17,7 @@ class Watched:
         monkeypatch.setattr(hangs, "activity_of", lambda _pid: self.activity)
         self.detector = HangDetector(1, SILENCE_S, self.now)
 
-    def hangs_after(self, checks, *, apart_s=SILENCE_S, cpu_s=0.0):
+    def run_checks(self, checks, *, apart_s=SILENCE_S, cpu_s=0.0):
         for _ in range(checks):
             self.now += apart_s
             self.activity = self.activity and self.activity._replace(cpu_s=self.activity.cpu_s + cpu_s)
@@ -31,32 +31,32 @@ def child(monkeypatch):
 
 
 def test_a_child_that_sleeps_or_is_stopped_hangs_after_three_checks(child):
-    assert (child.hangs_after(SILENT_CHECKS - 1), child.hangs_after(1)) == (False, True)
+    assert (child.run_checks(SILENT_CHECKS - 1), child.run_checks(1)) == (False, True)
 
 
 def test_early_checks_do_not_count(child):
-    assert not child.hangs_after(100, apart_s=SILENCE_S / 50)
+    assert not child.run_checks(100, apart_s=SILENCE_S / 50)
 
 
 def test_pauses_of_the_whole_node_count_once_each_and_a_message_clears_them(child):
     for _ in range(10):
-        assert not child.hangs_after(SILENT_CHECKS - 1, apart_s=3600)
+        assert not child.run_checks(SILENT_CHECKS - 1, apart_s=3600)
         child.detector.record_message(child.now)
 
 
 def test_a_child_that_waits_for_the_cpu_or_the_disk_never_hangs(child):
     child.activity = child.activity._replace(waits_for_node=True)
-    assert not child.hangs_after(100, cpu_s=SPINNING_S / 10)
+    assert not child.run_checks(100, cpu_s=SPINNING_S / 10)
 
 
 def test_a_child_in_an_endless_loop_hangs(child):
     child.activity = child.activity._replace(waits_for_node=True)
-    assert child.hangs_after(SILENT_CHECKS + 1, cpu_s=SPINNING_S)
+    assert child.run_checks(SILENT_CHECKS + 1, cpu_s=SPINNING_S)
 
 
 def test_without_evidence_nothing_counts(child):
     child.activity = None
-    assert not child.hangs_after(100)
+    assert not child.run_checks(100)
 
 
 def test_the_activity_is_read_from_the_kernel():

@@ -90,7 +90,7 @@ class Stage:
         while self.calls:
             self.calls.pop(0)()
 
-    def said(self):
+    def take_notices(self):
         said = [(type(notice), notice.offer.service) for notice in self.notices]
         self.notices.clear()
         return said

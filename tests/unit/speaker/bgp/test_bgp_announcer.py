@@ -47,13 +47,13 @@ def test_a_session_carries_the_versions_that_it_is_meant_and_able_to():
 def test_an_address_counts_as_announced_once_a_router_was_told():
     stage = Stage(peers=())
     assert isinstance(stage.bgp, Announcer)
-    assert stage.said() == []
+    assert stage.take_notices() == []
     stage.configure((ONE, TWO))
-    assert stage.said() == [(ServiceAnnounced, "default/web")]
+    assert stage.take_notices() == [(ServiceAnnounced, "default/web")]
     assert stage.bgp.announced.interfaces(VIP) == ["198.18.0.1:179", "198.18.0.2:1179"]
     stage.decider.remove_service("default/web")
     stage.turn()
-    assert stage.said() == [(ServiceWithdrawn, "default/web")]
+    assert stage.take_notices() == [(ServiceWithdrawn, "default/web")]
     assert not stage.bgp.routers["198.18.0.1:179"].advertised
 
 
@@ -110,7 +110,7 @@ def test_a_peer_is_for_the_nodes_that_it_selects():
     stage.decider.set_node(labelled("n1"))
     stage.turn()
     assert (stage.bgp.routers, router.ended.subcode) == ({}, Cease.PEER_REMOVED)
-    assert stage.said() == [(ServiceAnnounced, "default/web"), (ServiceWithdrawn, "default/web")]
+    assert stage.take_notices() == [(ServiceAnnounced, "default/web"), (ServiceWithdrawn, "default/web")]
 
 
 def test_other_communities_are_told_though_no_address_moves():
@@ -132,7 +132,7 @@ def test_a_session_that_ends_takes_its_announcements_along():
     router.state = State.IDLE
     router.on_news(Changed(State.IDLE, State.ESTABLISHED, "hold time expired"))
     stage.turn()
-    assert stage.said() == [(ServiceAnnounced, "default/web"), (ServiceWithdrawn, "default/web")]
+    assert stage.take_notices() == [(ServiceAnnounced, "default/web"), (ServiceWithdrawn, "default/web")]
     (line,) = stage.lines
     assert (line.event, line.fields["error"]) == ("sessionDown", "hold time expired")
     (entry,) = json.loads(stage.journal.page({}, "", 0.0, 0.0))["local"]["entries"]
@@ -146,11 +146,11 @@ def test_an_aggregate_that_routers_have_announces_the_next_address_at_once():
     pools = (*others, replace(wan, advertisements=whole, bgp_advertisements=()))
     stage.decider.set_config(replace(CONFIG, pools=pools, peers=(ONE,)))
     stage.turn()
-    stage.said()
+    stage.take_notices()
     stage.decider.set_service(service("two", "198.18.2.8", policy="Cluster"))
     stage.decider.set_slice(piece("two", "n1"))
     stage.turn()
-    assert stage.said() == [(ServiceAnnounced, "default/two")]
+    assert stage.take_notices() == [(ServiceAnnounced, "default/two")]
 
 
 def test_routers_turn_to_other_nodes_before_a_route_is_withdrawn(monkeypatch):
@@ -158,15 +158,15 @@ def test_routers_turn_to_other_nodes_before_a_route_is_withdrawn(monkeypatch):
     clock = [100.0]
     monkeypatch.setattr(module.time, "monotonic", lambda: clock[0])
     (router,) = stage.bgp.routers.values()
-    stage.said()
+    stage.take_notices()
     stage.decider.set_node(labelled("n1", **{MAINTENANCE_LABEL: ""}))
     stage.turn()
     assert router.wanted == {PREFIX: Route(communities=frozenset({GRACEFUL_SHUTDOWN}))}
-    assert stage.said() == []
+    assert stage.take_notices() == []
     clock[0] += module.GIVE_WAY_S
     stage.turn()
     assert router.wanted == {}
-    assert stage.said() == [(ServiceWithdrawn, "default/web")]
+    assert stage.take_notices() == [(ServiceWithdrawn, "default/web")]
     stage.decider.set_node(labelled("n1"))
     stage.turn()
     assert router.wanted == {PREFIX: Route()}
@@ -179,7 +179,7 @@ def test_a_node_that_returns_at_once_never_withdraws():
         stage.decider.set_node(labelled("n1", **labels))
         stage.turn()
     assert router.wanted == {PREFIX: Route()}
-    assert stage.said() == [(ServiceAnnounced, "default/web")]
+    assert stage.take_notices() == [(ServiceAnnounced, "default/web")]
 
 
 def test_a_route_that_is_given_up_loses_its_preference():

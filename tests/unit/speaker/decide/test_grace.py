@@ -60,12 +60,12 @@ class Speaker:
         made.update_reading()
         made.set_resource(POOL, "a", None)
         self.feed.take_reading(sources(*objects, into=made).update_reading())
-        return self.after(0)
+        return self.run_and_read(0)
 
     def show(self, each):
         self.feed._service(Upserted(each, None))
 
-    def after(self, seconds):
+    def run_and_read(self, seconds):
         """What is announced then."""
         self.now += seconds
         self.feed.retry_config()
@@ -87,20 +87,20 @@ GONE = {
 def test_an_address_without_a_pool_is_announced_until_the_controller_takes_it(monkeypatch, objects):
     speaker = Speaker(monkeypatch, pool(), l2())
     with capture_logs() as lines:
-        assert speaker.apply(*objects) == speaker.after(10 * GRACE_S) == ON_LAYER2
+        assert speaker.apply(*objects) == speaker.run_and_read(10 * GRACE_S) == ON_LAYER2
     assert "waitingForPool" in [line["event"] for line in lines]
     assert "grace period of 10 s" in speaker.decider.diagnose("default/web").notes[0]
     assert (speaker.state.config_error, speaker.state.update_errors) == (None, 0)
     speaker.show(service("web"))
-    assert speaker.after(0) == set()
+    assert speaker.run_and_read(0) == set()
     assert speaker.decider.pool_of(VIP) is None
 
 
 @pytest.mark.parametrize("objects", GONE.values(), ids=GONE)
 def test_a_speaker_that_starts_in_the_grace_period_announces_the_address_too(monkeypatch, objects):
     speaker = Speaker(monkeypatch, *objects)
-    assert speaker.after(GRACE_S) == ON_LAYER2
-    assert speaker.after(INFERRED_S) == set()
+    assert speaker.run_and_read(GRACE_S) == ON_LAYER2
+    assert speaker.run_and_read(INFERRED_S) == set()
 
 
 @pytest.mark.parametrize(
@@ -112,35 +112,35 @@ def test_a_speaker_that_starts_in_the_grace_period_announces_the_address_too(mon
     ],
 )
 def test_a_speaker_that_starts_announces_no_address_of_another_controller(monkeypatch, given):
-    assert Speaker(monkeypatch, *GONE["shrunk"], **given).after(0) == set()
+    assert Speaker(monkeypatch, *GONE["shrunk"], **given).run_and_read(0) == set()
 
 
 def test_a_speaker_that_starts_reads_the_reserved_address_from_the_service(monkeypatch):
     speaker = Speaker(
         monkeypatch, pool(), l2(), shown=web("198.18.0.12", {FROM_POOL: "a", RESERVED: str(VIP)})
     )
-    assert speaker.after(0) == ON_LAYER2
+    assert speaker.run_and_read(0) == ON_LAYER2
 
 
 def test_the_new_address_is_announced_at_once(monkeypatch):
     speaker = Speaker(monkeypatch, pool(), l2())
     speaker.apply(*GONE["shrunk"])
     speaker.show(web(NEW))
-    assert speaker.after(0) == {(NEW, "layer2")}
+    assert speaker.run_and_read(0) == {(NEW, "layer2")}
 
 
 @pytest.mark.parametrize("objects", [[pool()], [pool(name="renamed"), l2("ipAddressPools: [a]")]])
 def test_a_lost_advertisement_stays_for_the_grace_period_and_a_new_one_counts_at_once(monkeypatch, objects):
     speaker = Speaker(monkeypatch, pool(), l2())
     speaker.apply(*objects)
-    assert speaker.after(GRACE_S - 1) == ON_LAYER2
+    assert speaker.run_and_read(GRACE_S - 1) == ON_LAYER2
     assert speaker.apply(*objects, bgp(), peer()) == ON_LAYER2 | {(str(VIP), "bgp")}
-    assert speaker.after(1) == {(str(VIP), "bgp")}
+    assert speaker.run_and_read(1) == {(str(VIP), "bgp")}
 
 
 def test_a_speaker_that_starts_beside_an_invalid_bgp_object_owns_addresses_and_reports_it(monkeypatch):
     speaker = Speaker(monkeypatch, pool(), l2(), peer("passwordSecret: {name: later}"))
-    assert speaker.after(0) == ON_LAYER2
+    assert speaker.run_and_read(0) == ON_LAYER2
     status = speaker.state.config_status()
     assert (speaker.state.lacks_config(), speaker.state.may_own(), status.stale) == (False, True, True)
     assert status.error.startswith("BGPPeer a: spec.passwordSecret")

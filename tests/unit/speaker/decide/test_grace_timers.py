@@ -25,7 +25,7 @@ class Speaker:
         self.decider.set_config(self.grace.set_config(written, now, listed=True))
         return set(self.grace.kept)
 
-    def at(self, now):
+    def tick_and_read(self, now):
         if config := self.grace.handle_timer(now, listed=True):
             self.decider.set_config(config)
         return set(self.grace.kept)
@@ -43,8 +43,8 @@ def test_the_timer_does_nothing_before_the_first_configuration():
 
 def test_a_starting_speaker_assumes_a_deleted_pool_for_thirty_seconds():
     speaker = Speaker(balancer([LAN], FROM_LAN))
-    assert speaker.configure(WITHOUT_LAN, 100.0) == speaker.at(129.0) == {LAN}
-    assert speaker.at(131.0) == set()
+    assert speaker.configure(WITHOUT_LAN, 100.0) == speaker.tick_and_read(129.0) == {LAN}
+    assert speaker.tick_and_read(131.0) == set()
 
 
 def test_a_running_speaker_assumes_no_pool_for_a_new_service():
@@ -66,4 +66,4 @@ def test_grace_periods_that_overlap_end_each_at_its_own_time():
     speaker.configure(CONFIG, 0.0)
     speaker.configure(advertising("lan"), 100.0)
     assert speaker.configure(advertising("edge", config=advertising("lan")), 105.0) == {LAN, EDGE}
-    assert [speaker.at(now) for now in (109.0, 111.0, 116.0)] == [{LAN, EDGE}, {EDGE}, set()]
+    assert [speaker.tick_and_read(now) for now in (109.0, 111.0, 116.0)] == [{LAN, EDGE}, {EDGE}, set()]

@@ -39,7 +39,7 @@ class Watched(Freezing):
         }
         return {name for name, holds in found.items() if holds}
 
-    def after(self, seconds):
+    def run_and_read(self, seconds):
         self.run(seconds)
         return self.effects()
 
@@ -64,22 +64,22 @@ ENDED = {"deleted", "probed", "reset"}
 
 def test_a_pause_of_three_seconds_ends_no_connection():
     cluster = Watched().cut()
-    assert cluster.after(0) == cluster.after(2.6) == SPARED
-    assert cluster.heal().after(0.1) == cluster.after(1.8) == {"relays", "holds"}
-    assert cluster.after(0.7) == cluster.after(200) == {"relays"}
+    assert cluster.run_and_read(0) == cluster.run_and_read(2.6) == SPARED
+    assert cluster.heal().run_and_read(0.1) == cluster.run_and_read(1.8) == {"relays", "holds"}
+    assert cluster.run_and_read(0.7) == cluster.run_and_read(200) == {"relays"}
 
 
 def test_a_death_ends_all_connections_after_five_seconds():
     cluster = Watched().cut()
-    assert cluster.after(4.45) == SPARED
-    assert cluster.after(0.25) == cluster.after(600) == {"avoids", "drops", "rejects", *ENDED}
+    assert cluster.run_and_read(4.45) == SPARED
+    assert cluster.run_and_read(0.25) == cluster.run_and_read(600) == {"avoids", "drops", "rejects", *ENDED}
 
 
 def test_a_freeze_ends_only_the_connections_through_the_node_once_kubernetes_has_noticed():
     cluster = Watched().lose(45, ready="True")
     cluster.set_ready("Unknown")
-    assert cluster.after(4.4) == {"relays"}
-    assert cluster.after(0.4) == cluster.after(200) == {"probed"}
+    assert cluster.run_and_read(4.4) == {"relays"}
+    assert cluster.run_and_read(0.4) == cluster.run_and_read(200) == {"probed"}
 
 
 @pytest.mark.parametrize("state", [DEAD, LEFT])
@@ -95,20 +95,20 @@ def test_nothing_is_held_for_a_node_that_shuts_down():
     cluster.report("n3", LEFT)
     cluster.run(1)
     cluster.sides = {"n3": 1}
-    assert cluster.after(1) == cluster.after(4) == {"avoids", "drops"}
-    assert cluster.after(1) >= ENDED
+    assert cluster.run_and_read(1) == cluster.run_and_read(4) == {"avoids", "drops"}
+    assert cluster.run_and_read(1) >= ENDED
 
 
 def test_the_grace_period_counts_from_a_late_verdict_of_the_ring():
     cluster = Watched().cut(verdict_s=4)
-    assert cluster.after(4.45) == SPARED
-    assert cluster.after(0.35) >= ENDED
+    assert cluster.run_and_read(4.45) == SPARED
+    assert cluster.run_and_read(0.35) >= ENDED
 
 
 def test_the_rings_suspicion_counts_towards_the_grace_period():
     cluster = Watched().cut(verdict_s=4, meanwhile=SUSPECT)
-    assert cluster.after(1.3) == SPARED
-    assert cluster.after(0.4) >= ENDED
+    assert cluster.run_and_read(1.3) == SPARED
+    assert cluster.run_and_read(0.4) >= ENDED
 
 
 def test_a_node_whose_speaker_has_left_is_not_frozen_without_its_kubelet():
@@ -162,7 +162,7 @@ class Rebooted(Watched):
         elif ip_address(probe.endpoint.address) in self.serving or self.refuses:
             sender.replies.append(probe._replace(refused=self.refuses))
 
-    def avoids(self, seconds=0):
+    def run_and_read_avoided(self, seconds=0):
         """The endpoints that are avoided after this time. Their packets must be dropped too, and nothing be reset."""
         self.run(seconds)
         kernel = self.kernel
@@ -181,22 +181,24 @@ def test_old_pods_are_avoided_through_the_boot_and_for_two_minutes_after_the_spe
     cluster.refuses = refuses
     seen = []
     cluster.after_commit = lambda: seen.append(cluster.kernel.dropped)
-    assert cluster.avoids(boot_s) == cluster.start_speaker().avoids(119.9) == {POD}
+    assert (
+        cluster.run_and_read_avoided(boot_s) == cluster.start_speaker().run_and_read_avoided(119.9) == {POD}
+    )
     assert ("n3" in members(cluster), all(seen)) == (True, True)
-    assert not cluster.avoids(0.1001)
+    assert not cluster.run_and_read_avoided(0.1001)
 
 
 def test_the_wait_for_a_speaker_ends_after_five_minutes():
     cluster = Rebooted()
-    assert (cluster.avoids(289), cluster.avoids(11)) == ({POD}, set())
+    assert (cluster.run_and_read_avoided(289), cluster.run_and_read_avoided(11)) == ({POD}, set())
 
 
 @pytest.mark.parametrize("new", [[], [POD + 256]])
 def test_a_removed_pod_stays_avoided_for_a_stale_kube_proxy_and_a_new_one_is_not(new):
     cluster = Rebooted().start_speaker()
     cluster.list_pods(*new)
-    assert cluster.avoids() == cluster.avoids(119) == {POD}
-    assert not cluster.avoids(2)
+    assert cluster.run_and_read_avoided() == cluster.run_and_read_avoided(119) == {POD}
+    assert not cluster.run_and_read_avoided(2)
 
 
 @pytest.mark.parametrize("speaker", [False, True])
@@ -206,17 +208,17 @@ def test_an_old_address_serves_as_soon_as_it_becomes_ready_again(gap, speaker):
     if speaker:
         cluster.start_speaker()
     cluster.list_pods(*([POD] if gap == "not ready" else []), ready=False)
-    assert cluster.avoids(10) == {POD, POD + 256}
+    assert cluster.run_and_read_avoided(10) == {POD, POD + 256}
     cluster.list_pods(POD)
-    assert cluster.avoids() == {POD + 256}
+    assert cluster.run_and_read_avoided() == {POD + 256}
 
 
 @pytest.mark.parametrize("pod", [POD, node_ip("n3")], ids=["reused address", "host network"])
 def test_a_pod_that_was_listed_throughout_serves_once_it_accepts_a_syn(pod):
     cluster = Rebooted(pods=(pod, POD + 256))
-    assert cluster.avoids(20) == {pod, POD + 256}
+    assert cluster.run_and_read_avoided(20) == {pod, POD + 256}
     cluster.serving.add(pod)
-    assert cluster.avoids(1) == cluster.start_speaker().avoids(60) == {POD + 256}
+    assert cluster.run_and_read_avoided(1) == cluster.start_speaker().run_and_read_avoided(60) == {POD + 256}
 
 
 @pytest.mark.parametrize("open_port", [80, 81, 82, 83])
@@ -224,33 +226,33 @@ def test_a_pod_serves_if_it_accepts_a_syn_on_any_of_four_ports(open_port):
     cluster = Rebooted(target_ports=(80, 81, 82, 83))
     cluster.closed_ports = set(cluster.target_ports)
     cluster.serving.add(POD)
-    assert cluster.avoids(20) == {POD}
+    assert cluster.run_and_read_avoided(20) == {POD}
     cluster.closed_ports.remove(open_port)
-    assert not cluster.avoids(1)
+    assert not cluster.run_and_read_avoided(1)
 
 
 def test_many_pods_that_serve_are_all_found_quickly():
     pods = [POD + 256 * each for each in range(2 * MAX_ENDPOINTS)]
     cluster = Rebooted(pods=pods)
     cluster.serving.update(pods)
-    assert not cluster.avoids(2)
+    assert not cluster.run_and_read_avoided(2)
 
 
 @pytest.mark.parametrize("options", [{"others": ()}, {"protocol": "UDP"}], ids=["sole Pod", "UDP"])
 def test_only_a_syn_is_dropped_and_only_while_another_endpoint_is_ready(options):
     cluster = Rebooted(**options)
-    assert cluster.avoids(20) == {POD}
+    assert cluster.run_and_read_avoided(20) == {POD}
     cluster.list_pods()
-    assert cluster.start_speaker().avoids(20) == {POD}
+    assert cluster.start_speaker().run_and_read_avoided(20) == {POD}
 
 
 def test_a_second_death_during_the_wait_is_like_the_first():
     cluster = Rebooted().start_speaker()
     cluster.serving.add(POD)
-    assert not cluster.avoids(10)
+    assert not cluster.run_and_read_avoided(10)
     cluster.serving.clear()
-    assert cluster.cut().after(4.4) - ENDED == SPARED
-    assert cluster.after(0.3) >= {"deleted", "rejects"}
+    assert cluster.cut().run_and_read(4.4) - ENDED == SPARED
+    assert cluster.run_and_read(0.3) >= {"deleted", "rejects"}
 
 
 @pytest.mark.parametrize(("later_s", "avoided"), [(1.4, set()), (2.6, {POD})])
@@ -260,4 +262,4 @@ def test_a_speaker_that_returns_within_two_seconds_of_its_node_ends_the_avoidanc
     cluster.run(2)
     cluster.sides = {}
     cluster.run(later_s)
-    assert cluster.start_speaker().avoids(1) == avoided
+    assert cluster.start_speaker().run_and_read_avoided(1) == avoided

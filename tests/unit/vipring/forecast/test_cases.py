@@ -156,7 +156,7 @@ def test_two_nodes_with_a_managed_control_plane():
 
 
 def test_one_of_four_nodes_is_dead_already():
-    record_output(World(4, dead=("n4",)).sessions(hold_time_s=9))
+    record_output(World(4, dead=("n4",)).set_sessions(hold_time_s=9))
 
 
 def test_one_chosen_node():

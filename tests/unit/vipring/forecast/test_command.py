@@ -79,7 +79,7 @@ def test_the_first_screen_counts_what_each_death_takes_down(saved):
 
 
 def test_steps_that_lower_no_count_are_left_to_all(saved):
-    world = World().sessions(hold_time_s=9).run(DIRECT, "n1")
+    world = World().set_sessions(hold_time_s=9).run(DIRECT, "n1")
     assert saved(world).stdout.splitlines()[9:11] == [
         "No single step lowers the counts.",
         "--all lists each site and Service, and 1 other step.",

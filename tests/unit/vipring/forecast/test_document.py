@@ -23,7 +23,7 @@ def test_there_is_no_forecast_without_the_services():
 
 def test_an_unknown_outage_comes_after_90_s_and_is_counted_apart():
     quick = {"tolerations": [{**UNREACHABLE, "tolerationSeconds": 10}]}
-    found = forecast(World().sessions(hold_time_s=None).run(DIRECT, "n1", pod=quick).snapshot())
+    found = forecast(World().set_sessions(hold_time_s=None).run(DIRECT, "n1", pod=quick).snapshot())
     assert [(row.name, row.today.outage) for row in found.rows] == [
         (DIRECT, "90s"),
         (ROUTED, "unknown"),
@@ -60,7 +60,7 @@ def test_a_row_keeps_todays_step_if_the_outage_with_vipring_is_unknown():
 
 
 def test_the_causes_add_up_to_the_count_of_the_worst_node():
-    world = World().sessions(hold_time_s=9).run(FRONT, "n2", labels=TRAEFIK).run(DIRECT, "n2", pod=CLAIM)
+    world = World().set_sessions(hold_time_s=9).run(FRONT, "n2", labels=TRAEFIK).run(DIRECT, "n2", pod=CLAIM)
     for name, node in (("a", "n1"), ("b", "n2"), ("c", "n2")):
         world.run(f"apps/{name}", node, pod=CLAIM).ingress(name, f"apps/{name}")
     found = forecast(world.snapshot())

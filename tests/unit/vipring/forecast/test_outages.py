@@ -93,10 +93,10 @@ def test_the_relay_does_not_help_every_service(service, expected):
 
 def test_what_the_relays_say_counts():
     assert (
-        World(reporters=()).relays(parts={"secondChoice": RelayPartStatus(on=False)}).told(DIRECT)
+        World(reporters=()).set_relay(parts={"secondChoice": RelayPartStatus(on=False)}).told(DIRECT)
         == "90s reporterOff"
     )
-    assert World().relays(resets=None).told(SITE) == "90s noResets"
+    assert World().set_relay(resets=None).told(SITE) == "90s noResets"
 
 
 def test_under_policy_local_only_the_owners_death_counts():
@@ -132,14 +132,14 @@ def test_an_address_with_one_candidate_is_lost_unless_it_follows_its_pod():
     ],
 )
 def test_the_sessions_decide(session, expected):
-    world = World().sessions(**session).run(ROUTED, service=LOCAL)
+    world = World().set_sessions(**session).run(ROUTED, service=LOCAL)
     world.put("bfdprofiles", f"{HOME}/fast", spec={})
     world.peer |= {"bfdProfile": "fast", "passwordSecret": {"name": "unread"}}
     assert world.told(ROUTED) == expected
 
 
 def test_floating_next_hops_do_not_help_policy_local():
-    world = World().sessions(floating_next_hops=True)
+    world = World().set_sessions(floating_next_hops=True)
     world.lists["bgppeers"][f"{HOME}/router"]["metadata"]["annotations"] = {
         "vipring.io/next-hops": "198.18.0.200/24"
     }
@@ -256,7 +256,7 @@ def test_without_the_configuration_an_address_is_not_known_to_follow_its_pod():
 
 @pytest.mark.parametrize("intervals", [(300, 2000), (2000, 300)])
 def test_the_slowest_bfd_profile_of_a_router_counts(intervals):
-    world = World().sessions(bfd="up").run(ROUTED, service=LOCAL)
+    world = World().set_sessions(bfd="up").run(ROUTED, service=LOCAL)
     world.lists["bgppeers"].clear()
     for node, interval in zip(("n1", "n2"), intervals, strict=True):
         world.put("bfdprofiles", f"{HOME}/{node}", spec={"transmitInterval": interval})

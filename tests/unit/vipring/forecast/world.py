@@ -61,13 +61,13 @@ class World(Applications):
         self.add(key, *nodes or self.cluster.nodes, address=self.addresses.get(key, ""), **more)
         return self
 
-    def sessions(self, **fields):
+    def set_sessions(self, **fields):
         self.edit = lambda status: replace(
             status, peers=tuple(replace(each, **fields) for each in status.peers)
         )
         return self
 
-    def relays(self, **fields):
+    def set_relay(self, **fields):
         self.edit = lambda status: replace(status, relay=replace(status.relay, **fields))
         return self
 

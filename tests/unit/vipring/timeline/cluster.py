@@ -137,7 +137,7 @@ class Cluster:
     def of(self, name: str) -> list[str]:
         return sorted(str(address) for address in self.wire if self.holder(address) == name)
 
-    def journals(self, *, old=(), there_s: float = 0.002, back_s: float = 0.002) -> Journals:
+    def collect_journals(self, *, old=(), there_s: float = 0.002, back_s: float = 0.002) -> Journals:
         """Read all journals to their ends. What was read earlier is kept. The speakers in `old` have no journal."""
         self.now += 2.0
         for name, process in self.up.items():
@@ -160,4 +160,4 @@ class Cluster:
         return Journals(now=self.now, wall=EPOCH + self.now, runs=runs, problems=problems)
 
     def timeline(self, since: float = 50.0, **how):
-        return merge(self.journals(**how), EPOCH + since)
+        return merge(self.collect_journals(**how), EPOCH + since)

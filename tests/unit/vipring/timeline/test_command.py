@@ -36,7 +36,7 @@ def bundle(tmp_path_factory) -> tuple[str, str]:
     dead = cluster.holder(vip(0))
     cluster.kill(dead)
     path = tmp_path_factory.mktemp("timeline") / "bundle.json.gz"
-    path.write_bytes(gzip.compress(msgspec.json.encode({"journals": cluster.journals()})))
+    path.write_bytes(gzip.compress(msgspec.json.encode({"journals": cluster.collect_journals()})))
     return str(path), dead
 
 

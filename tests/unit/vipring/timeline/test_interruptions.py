@@ -216,7 +216,7 @@ class Script:
         if back is not None:
             self.write(witness, "record_member", node, "memberJoined", "", at=back)
 
-    def texts(self):
+    def finish_and_read(self):
         self.cluster.now = 128.0
         return texts(replace(self.cluster.timeline(), unwitnessed=()))
 
@@ -228,7 +228,7 @@ def test_a_speaker_that_stalls_on_a_running_node_is_no_pause():
     for witness in ("n2", "n3"):
         script.write(witness, "record_heard", "n1", at=0.0, delays=["kernelAnswers"])
         script.verdict(witness, "n1", 3.0, back=6.1)
-    assert script.texts() == ["n1: stalled (a stall)", "n1: declared dead", "n1: joined the ring"]
+    assert script.finish_and_read() == ["n1: stalled (a stall)", "n1: declared dead", "n1: joined the ring"]
 
 
 def test_the_survivor_of_two_is_not_cut_off_although_it_hears_nobody():
@@ -236,7 +236,7 @@ def test_the_survivor_of_two_is_not_cut_off_although_it_hears_nobody():
     script.deaf("n1", 0.0, 5.0)
     script.verdict("n1", "n2", 5.0)
     del script.cluster.up["n2"]
-    assert script.texts() == ["n2: declared dead"]
+    assert script.finish_and_read() == ["n2: declared dead"]
 
 
 @pytest.mark.parametrize(("back", "length"), [(10.0, "10.4 s"), (None, "30.4 s so far")])
@@ -245,7 +245,9 @@ def test_of_two_nodes_that_hear_nobody_either_may_have_its_link(back, length):
     for node, other in (("n1", "n2"), ("n2", "n1")):
         script.deaf(node, 0.0, 5.0)
         script.verdict(node, other, 5.0, back)
-    assert script.texts() == [f"n1, n2: cut off for {length}: their speakers ran, but no other host answered"]
+    assert script.finish_and_read() == [
+        f"n1, n2: cut off for {length}: their speakers ran, but no other host answered"
+    ]
 
 
 def test_a_death_during_the_recovery_keeps_its_lines():
@@ -255,7 +257,7 @@ def test_a_death_during_the_recovery_keeps_its_lines():
         script.deaf(node, 2.0, 6.0)
     cluster.now = 109.0
     cluster.kill("n1")
-    *_, switch, death, move = script.texts()
+    *_, switch, death, move = script.finish_and_read()
     assert (switch.partition(" for ")[0], death) == ("n2, n3: cut off", "n1: declared dead")
     assert "n1 stopped answering" in move
 
@@ -264,4 +266,4 @@ def test_a_few_lost_probes_are_no_loss_of_all_links():
     script = Script(3)
     for node in THREE:
         script.deaf(node, 0.0, 0.3)
-    assert script.texts() == []
+    assert script.finish_and_read() == []

@@ -86,7 +86,7 @@ def test_a_slow_answer_is_uncertain_until_a_quick_one_comes():
         process.wrong_s = process.boot
     slow = cluster.timeline(there_s=0.8).moves[0]
     assert 0.3 < abs(slow.at - EPOCH - 100.56) <= slow.uncertainty_s
-    cluster.journals()
+    cluster.collect_journals()
     assert cluster.timeline(back_s=0.8).moves[0].at - EPOCH == near(100.56)
 
 
@@ -121,7 +121,7 @@ def test_a_witness_that_hears_nobody_covers_nothing():
 
 def test_a_node_that_was_only_elected_is_no_former_owner():
     cluster = Cluster(services=0)
-    journals = cluster.journals()
+    journals = cluster.collect_journals()
     entry = AddressEntry(60.0, "announced", str(vip(0)), "n9", previous="n2", cause="speakerJoined")
     witness = replace(journals.runs[0], sightings=replace(journals.runs[0].sightings, entries=(entry,)))
     assert told(merge(replace(journals, runs=(witness, *journals.runs[1:])), 0.0)) == [
@@ -145,7 +145,7 @@ def test_after_all_speakers_have_restarted_the_past_is_unwitnessed():
 
 def test_a_reader_keeps_what_a_speaker_told_before_it_died():
     cluster = Cluster(nodes=1, services=1)
-    cluster.journals()
+    cluster.collect_journals()
     cluster.up.clear()
     cluster.now += 30
     cluster.start("n1")
@@ -249,9 +249,9 @@ def flap(cluster, address, times):
 def test_a_full_journal_drops_the_oldest_of_one_log_and_says_so():
     cluster = Cluster(nodes=1, services=2)
     cluster.up["n1"].journal.record_session("198.18.0.1:179", "sessionUp", "", cluster.up["n1"].boot + 60.0)
-    cluster.journals()
+    cluster.collect_journals()
     flap(cluster, vip(0), 2500)
-    journals = cluster.journals()
+    journals = cluster.collect_journals()
     (run,) = journals.runs
     assert run.claims.next == 2 + 5000
     assert 102.0 < run.claims.since <= run.claims.entries[0].at

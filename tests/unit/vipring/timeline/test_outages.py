@@ -278,7 +278,7 @@ def test_an_outage_outlives_its_entries_and_a_restart(cluster):
         change(cluster, pods, lasts_s=1)
     cluster.start("n3")
     cluster.now += 30
-    journals = cluster.journals()
+    journals = cluster.collect_journals()
     assert journals.runs[0].unannounced.since > 200
     last = select(merge(journals, EPOCH), "other").unannounced[-1]
     assert (round(last.at - EPOCH), last.ended_at, last.reason) == (130, None, "noMatchingAdvertisement")
@@ -286,7 +286,7 @@ def test_an_outage_outlives_its_entries_and_a_restart(cluster):
 
 def test_journals_of_earlier_releases_read_as_before(cluster):
     change(cluster, config())
-    journals = cluster.journals()
+    journals = cluster.collect_journals()
     earlier = replace(journals, runs=tuple(replace(run, unannounced=Copy()) for run in journals.runs))
     assert [move.cause for move in merge(earlier, EPOCH + 50).moves] == ["released"]
 
@@ -301,7 +301,7 @@ def test_a_release_reads_such_journals(cluster, tmp_path):
     for each in (config(), LAYER2, UNREADY, READY):
         change(cluster, each)
     bundle = tmp_path / "bundle.json.gz"
-    bundle.write_bytes(gzip.compress(msgspec.json.encode({"journals": cluster.journals()})))
+    bundle.write_bytes(gzip.compress(msgspec.json.encode({"journals": cluster.collect_journals()})))
     environment = {**os.environ, "PYTHONPATH": str(released.sources(released.V0_8_0))}
     command = [sys.executable, "-P", "-m", "vipring", "timeline", "--json", "--from", bundle]
     moves = json.loads(subprocess.check_output(command, env=environment))["moves"]

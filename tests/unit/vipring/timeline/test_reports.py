@@ -40,7 +40,7 @@ class Death:
             cluster.up[each].wrong_s = wrong_s
         cluster.kill(self.node)
         cluster.now += 60
-        self.journals = cluster.journals()
+        self.journals = cluster.collect_journals()
         (self.at,) = (each.at - EPOCH for each in merge(self.journals, 0).members if each.event == "dead")
 
     def replica(self, number, *spans, wrong_s=0.0, trip_s=0.004, **fields):

@@ -152,7 +152,7 @@ def test_every_target_has_words_and_a_row_in_the_manual(death):
 
 
 def test_an_unknown_target_counts_and_a_malformed_word_does_not(death):
-    journals = death.cluster.journals()
+    journals = death.cluster.collect_journals()
     run = journals.runs[0]
     detail = f"gateway=2 apiServer=-1 markedPod=² loadBalancer={'9' * 5000} = apiServer=3"
     local = replace(run.local, entries=(NodeEntry(run.answered, "connectionsReset", death.node, detail),))
@@ -164,7 +164,7 @@ def test_an_unknown_target_counts_and_a_malformed_word_does_not(death):
 
 def test_the_command_prints_them_from_a_bundle(death, tmp_path):
     death.reset(0, 0.2, apiServer=3)
-    words = ["timeline", "--from", bundle(death.cluster.journals(), tmp_path / "bundle")]
+    words = ["timeline", "--from", bundle(death.cluster.collect_journals(), tmp_path / "bundle")]
     assert "3 connections to it were reset" in CliRunner().invoke(app, words).stdout
     (resets,) = json.loads(CliRunner().invoke(app, [*words, "--json"]).stdout)["resets"]
     assert (resets["node"], resets["connections"]) == (death.node, {"apiServer": 3})
@@ -176,7 +176,7 @@ def test_the_command_prints_them_from_a_bundle(death, tmp_path):
 )
 def test_a_release_tells_the_same_moves_from_such_journals(death, tmp_path, release):
     death.reset(0, 0.2, unanswered=2, apiServer=3, throughNode=4)
-    words = ["timeline", "--json", "--from", bundle(death.cluster.journals(), tmp_path / "bundle")]
+    words = ["timeline", "--json", "--from", bundle(death.cluster.collect_journals(), tmp_path / "bundle")]
     source = released.sources(release)
     environment = {**os.environ, "PYTHONPATH": str(source)}
     command = [sys.executable, "-P", "-m", "vipring"]

@@ -32,7 +32,7 @@ def timeline_of(*entries, local=(), members=(), held_by_n2=False, heard_too=()):
 
     `heard_too` stands for the sightings of a further witness, which may be of n1.
     """
-    journals = Cluster(nodes=1, services=0).journals()
+    journals = Cluster(nodes=1, services=0).collect_journals()
     (run,) = journals.runs
     other = replace(run, node="n2", joined=None, held={ADDRESS: ()})
     logs = {
@@ -204,7 +204,7 @@ def test_the_time_without_an_owner_is_unknown_across_an_unwitnessed_period():
 
 def timeline_of_two(claims, sightings, since=50.0):
     """The timeline by the journals of n1 and n2. Each has its own claims and the others' sightings."""
-    journals = Cluster(nodes=2, services=0).journals()
+    journals = Cluster(nodes=2, services=0).collect_journals()
     first = journals.runs[0]
     runs = tuple(
         replace(
