@@ -122,7 +122,7 @@ class _Paths(NamedTuple):
     ways: Mapping[str, tuple[Sequence[str], str, Sequence[Sequence[str]]]]
 
 
-async def _prepared(site: Site) -> _Paths:
+async def _prepare(site: Site) -> _Paths:
     """Under Cluster the only Pod is on another node than the owner, so that every connection takes the same path."""
     near, far = (node for node in site.up if node != site.owner)
     pods = {node: await relay_web.pod_entrance(site, site.pods_on(node)[0]) for node in site.up}
@@ -267,7 +267,7 @@ async def measure(sites: Mapping[str, Site], blocks: int, rounds: int) -> tuple[
     A block has its own processes, because a process keeps a small bias from its place in memory.
     Raises ChaosError, LabError or ClusterError.
     """
-    labs = {side: await _prepared(site) for side, site in sites.items()}
+    labs = {side: await _prepare(site) for side, site in sites.items()}
     for paths in labs.values():
         await _served(paths)
     found: dict[str, list[dict[str, float]]] = {case.name: [] for case in CASES}

@@ -138,7 +138,11 @@ async def _in_lab(services: int, changes: int) -> tuple[str, tuple[float, ...], 
 
             await until("the Services are not as asked", settled, _PATIENCE_S)
             await _change(lab, next(counts))
-            return tuple([await _change(lab, next(counts)) for _ in range(changes)])
+            durations = []
+            for _ in range(changes):
+                seconds = await _change(lab, next(counts))
+                durations.append(seconds)
+            return tuple(durations)
 
         plain = await times(spread=False)
         spread = await times(spread=True)

@@ -140,7 +140,8 @@ class Site:
                 tasks.start_soon(self._watch, kind, found)
             await self._answered(clients, 0.5)
             began = time.monotonic()
-            zero = await act() or began
+            acted_at = await act()
+            zero = acted_at or began
             self.states = {"the act has ended": time.strftime("%T")}
             await self.settled()
             await self._answered(clients, CALM_S)

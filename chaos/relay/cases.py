@@ -81,9 +81,9 @@ class Case:
     never: Mapping[str, Callable[[Site], Awaitable[int]]] = field(default_factory=dict)
     """Counts that must not grow, by name."""
     prelude: Sequence[Measure] = ()
-    """What is measured while the clients run, before `act`."""
+    """The surveys that run beside the clients, before `act`. They may load or change the site."""
     surveys: Sequence[Measure] = ()
-    """What is measured after the clients have ended."""
+    """The surveys that run after the clients have ended. They too may change the site."""
 
 
 # -- a node dies --------------------------------------------------------------------------------------------

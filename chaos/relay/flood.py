@@ -68,7 +68,8 @@ async def costs(variant: Variant) -> tuple[Cost, Cost]:
         await speakers_rolled(site.stage)
         await site.settled()
         await _forgotten(site)
-        return relayed, await flood(site)
+        direct = await flood(site)
+        return relayed, direct
 
 
 def main() -> int:

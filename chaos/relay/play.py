@@ -17,7 +17,7 @@ from chaos.instruments import running, traffic
 from chaos.instruments.traffic_figures import TrafficRecord
 from chaos.relay.cases import Case
 from chaos.relay.site import CLOSED, LOCAL, WITHIN_S, Site
-from chaos.relay.surveys import Survey
+from chaos.relay.surveys import Measure, Survey
 from chaos.stage import until
 
 _REQUESTS: Final = frozenset({"requests", "queries"})
@@ -115,10 +115,11 @@ async def play(site: Site, case: Case) -> Result:
         await _whole(requests, time.monotonic(), 0.5)
         await start(key for key in case.clients if key[0] not in _REQUESTS)
         before = {name: await count(site) for name, count in case.never.items()}
-        prelude = [await survey(site) for survey in case.prelude]
+        prelude = await _run_surveys(site, case.prelude)
         was_up = set(site.up)
         called = time.monotonic()
-        fault = await case.act(site) or called
+        acted_at = await case.act(site)
+        fault = acted_at or called
         if not case.shuts_out:
             await _whole(requests, time.monotonic(), case.clean_s)
         idle_until = math.inf
@@ -135,10 +136,20 @@ async def play(site: Site, case: Case) -> Result:
         if case.shuts_out:
             figures = tuple(map(_as_closed, figures))
         grown = {name: await count(site) - before[name] for name, count in case.never.items()}
-        surveys = (*prelude, *[await survey(site) for survey in case.surveys])
+        afterwards = await _run_surveys(site, case.surveys)
+    surveys = (*prelude, *afterwards)
     seconds = time.monotonic() - began
     load = os.getloadavg()[0]
     return Result(case.name, str(site.variant), load, seconds, bool(dead), figures, grown, surveys)
+
+
+async def _run_surveys(site: Site, measures: Iterable[Measure]) -> list[Survey]:
+    """Run one after the other. A survey may change the site first, as by a flood, an upgrade or a cold start."""
+    surveys = []
+    for run_survey in measures:
+        survey = await run_survey(site)
+        surveys.append(survey)
+    return surveys
 
 
 async def _ready(clients: Collection[running.Traffic]) -> None:

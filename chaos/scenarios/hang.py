@@ -41,7 +41,10 @@ async def stall(stage: Stage, node: str, parts: Collection[Part], seconds: float
     resumed in either case.
     """
     try:
-        times = [await _signal(stage, node, part, signal.SIGSTOP) for part in parts]
+        times = []
+        for part in parts:
+            stopped_at = await _signal(stage, node, part, signal.SIGSTOP)
+            times.append(stopped_at)
         stage.scene.stalls.append(times[0])
         await anyio.sleep(seconds)
     finally:

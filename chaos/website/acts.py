@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import math
 import os
 import signal
 import time
@@ -141,10 +142,16 @@ async def link_cut(
     await site.settled()
     site.ring_is_fresh = False
     async with idle.counting(site, node) as connections, recorded(site) as changes:
-        cut = min([await site.lab.disconnect(node, network) for network in networks])
+        cut = math.inf
+        for network in networks:
+            disconnected_at = await site.lab.disconnect(node, network)
+            cut = min(cut, disconnected_at)
         site.last_cut = cut
         await anyio.sleep(cut + seconds - time.monotonic())
-        back = min([await site.lab.connect(node, network) for network in networks])
+        back = math.inf
+        for network in networks:
+            connected_at = await site.lab.connect(node, network)
+            back = min(back, connected_at)
         print(f"  {node} was cut off from {wall_clock(cut)} to {wall_clock(back)}", flush=True)
 
         async def recovered() -> bool:

@@ -32,7 +32,8 @@ def test_a_late_answer_to_an_earlier_request_does_not_replace_a_newer_one(speake
 def test_news_that_ends_an_earlier_waiting_request_is_asked_for_again_at_once(speakers):
     speakers.receive_member_list(Ask("n1", "a1", 2.0), member_list("n1"), 2.1)
     speakers.receive_member_list(Ask("n1", "a1", 0.0, ""), member_list("n1", "n3"), 3.0)
-    assert speakers.follow(3.0) == [Ask("n1", "a1", 3.0, member_list("n1").revision)]
+    asks = speakers.follow(3.0)
+    assert asks == [Ask("n1", "a1", 3.0, member_list("n1").revision)]
 
 
 def test_speakers_that_agree_share_one_set_of_live_nodes(speakers):
@@ -98,12 +99,14 @@ def test_a_faulty_speaker_is_replaced_by_one_whose_old_answer_does_not_count(fau
     (faulty, witness, *_) = speakers.followed
     tell(speakers, spare, names)
     tell(speakers, witness, names)
-    assert speakers.follow(1.1) == []
+    asks = speakers.follow(1.1)
+    assert asks == []
     if fault == "failed":
         speakers.record_failure(Ask(faulty, "a", 1.0), "refused", 1.1)
     else:
         tell(speakers, *((witness, names, [faulty]) if fault == "accused" else (faulty, [faulty])))
-    assert speakers.follow(2.0) == [Ask(spare, "a", 2.0, "")]
+    asks = speakers.follow(2.0)
+    assert asks == [Ask(spare, "a", 2.0, "")]
     assert (faulty in speakers.followed, speakers.count_credible()) == (False, 1)
 
 
