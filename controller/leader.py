@@ -225,7 +225,7 @@ class Leader:
             rng=self._rng,
             page_limit=PAGE,
             read=read_service,
-            on_trouble=self._service_trouble,
+            on_trouble=self._handle_service_trouble,
             # Refresh the configuration first: after an etcd restore, stale pools would revoke restored Services'
             # addresses.
             before_relist=config.caught_up,
@@ -233,7 +233,7 @@ class Leader:
         self._services = reflector
         await reflector.run(partial(self._handle_service, config))
 
-    def _service_trouble(self, trouble: Trouble | Recovered | ObjectSkipped) -> None:
+    def _handle_service_trouble(self, trouble: Trouble | Recovered | ObjectSkipped) -> None:
         self._trouble("services", trouble)
         if isinstance(trouble, Recovered):
             self.writes.server_returned()

@@ -145,7 +145,7 @@ class LeaderElection:
             return
         with anyio.move_on_after(GIVE_UP_S), suppress(ClusterError):
             # Read the Lease again, because a cancelled renewal may have changed its resourceVersion.
-            record = await self._read(client)
+            record = await self._select_and_read(client)
             if record.holder == self.candidate.identity:
                 await self._write(client, "", record.version)
                 log.info("leaseGivenUp", lease=self._name)
@@ -172,7 +172,7 @@ class LeaderElection:
                     # use it too.
                     of_class = await self._switch_to_class(client)
                 if isinstance(request, Read):
-                    core.receive_read(await self._read(client), time.monotonic())
+                    core.receive_read(await self._select_and_read(client), time.monotonic())
                 elif of_class:
                     core.receive_read(of_class, time.monotonic())
                 else:
@@ -199,7 +199,11 @@ class LeaderElection:
             async with client.watch(self._path(client), params) as chunks:
                 async for chunk in chunks:
                     *lines, rest = (rest + chunk).split(b"\n")
-                    if not all(map(self._receive_renewal, lines)) or len(rest) > MAX_OBJECT_BYTES:
+                    for line in lines:
+                        renewed = self._receive_renewal(line)
+                        if not renewed:
+                            return
+                    if len(rest) > MAX_OBJECT_BYTES:
                         return
                     if lines:
                         patience.deadline = anyio.current_time() + self.candidate.quiet_s
@@ -213,7 +217,7 @@ class LeaderElection:
     def _path(self, client: ApiClient) -> str:
         return f"/apis/coordination.k8s.io/v1/namespaces/{self._namespace or client.namespace}/leases"
 
-    async def _read(self, client: ApiClient) -> Record:
+    async def _select_and_read(self, client: ApiClient) -> Record:
         """Read the Lease of this load balancer class, or the default Lease if RBAC forbids that.
 
         Later requests go to the Lease that was read. The Role in the manifests allows only the default Lease.

@@ -93,13 +93,15 @@ class WorkQueue:
             self._ready[key] = None
             self._not_before = now + retry_after_s
             if now >= self._paused_until:
-                self._paused_until = now + self._pause.next_delay(retry_after_s)
+                pause_s = self._pause.next_delay(retry_after_s)
+                self._paused_until = now + pause_s
             return self._paused_until - now
         backoff = self._backoffs.get(key)
         if backoff is None:
             backoff = Backoff(self._rng, first_s=_FIRST_S, cap_s=_CAP_S)
             self._backoffs[key] = backoff
-        due = now + backoff.next_delay(retry_after_s)
+        delay_s = backoff.next_delay(retry_after_s)
+        due = now + delay_s
         self._due[key] = due
         heapq.heappush(self._delayed, (due, key))
         return due - now
@@ -109,7 +111,10 @@ class WorkQueue:
         self._paused_until = min(self._paused_until, self._not_before)
 
     def next_deadline(self) -> float | None:
-        """When `take` can next return a key; None if the queue is empty. A time in the past means at once."""
+        """When `take` can next return a key; None if the queue is empty. A time in the past means at once.
+
+        It drops outdated heap entries, which changes no result.
+        """
         if self._ready:
             return self._paused_until
         while self._delayed and self._due.get(self._delayed[0][1]) != self._delayed[0][0]:

@@ -139,9 +139,9 @@ class Connections:
             try:
                 self._check_own_address()
                 async with await anyio.connect_tcp(output.to.host, output.to.port) as stream:
-                    await self._progressed(number)
+                    await self._report_progress(number)
                     await stream.send(output.data)
-                    await self._progressed(number)
+                    await self._report_progress(number)
                     while True:
                         await self._pass_on(number, await stream.receive(_CHUNK))
             except anyio.EndOfStream:
@@ -161,7 +161,7 @@ class Connections:
         if self._udp is not None and not _has_address_of(self._udp):
             raise OSError(errno.EADDRNOTAVAIL, os.strerror(errno.EADDRNOTAVAIL))
 
-    async def _progressed(self, number: int) -> None:
+    async def _report_progress(self, number: int) -> None:
         await self._ask(lambda node, now: node.stream_progressed(number, now=now))
 
     async def _pass_on(self, number: int, data: bytes) -> None:

@@ -140,7 +140,7 @@ class Meta:
 
     @classmethod
     def decode(cls, data: bytes) -> "Meta | None":
-        """Decode a member's metadata. None if it is not vipring's, or is malformed. Never raises."""
+        """Decode a member's metadata, with a cache. None if it is not vipring's, or is malformed. Never raises."""
         data = bytes(data)
         meta = _DECODED.get(data)
         if meta is None:

@@ -200,10 +200,10 @@ class Prober:
             # Probe live members, and also those declared dead by heartbeats whose SWIM suspicion is still running. A
             # failed probe confirms that suspicion.
             if member is not membership.me and (member.state.present or member.suspicion is not None):
-                self._begin(self._or_partner(member), now)
+                self._begin(self._take_target(member), now)
                 return
 
-    def _or_partner(self, member: Member) -> Member:
+    def _take_target(self, member: Member) -> Member:
         """Return the member to probe in place of `member`, or `member` itself.
 
         In a large ring, most probes are redirected to a few fixed peers, to save ARP broadcasts. A probe of a
@@ -212,7 +212,8 @@ class Prober:
         membership = self._membership
         replaceable = membership.partners.in_use and member.state is MemberState.ALIVE
         if replaceable and (self._index - 1) % _ANY_MEMBER_EVERY:
-            return membership.members[self._partners.take()]
+            name = self._partners.take()
+            return membership.members[name]
         return member
 
     def _begin(self, member: Member, now: float) -> None:

@@ -365,7 +365,8 @@ class Ring:
         join = Join(failed=unknown)
 
         def start(node: SwimNode, now: float) -> None:
-            join.waiting.update(zip(node.join(seeds, now=now), seeds, strict=True))
+            numbers = node.join(seeds, now=now)
+            join.waiting.update(zip(numbers, seeds, strict=True))
             self._joins.update(dict.fromkeys(join.waiting, join))
 
         if seeds:

@@ -124,7 +124,8 @@ class Membership:
         member = self.members.get(name)
         moved = False
         if member is None:
-            if not proven and self._is_old_news(message, port, source, now):
+            if not proven and self._is_old_news(message):
+                self._ask_who_returns(message, port, source, now)
                 return
             member = self._admit_member(message, port, source, now)
             if member is None:
@@ -142,12 +143,9 @@ class Membership:
         self._queue.put(name, encode(message))
         self._become_alive(member, message, port, now)
 
-    def _is_old_news(self, message: Alive, port: int, source: Endpoint, now: float) -> bool:
+    def _is_old_news(self, message: Alive) -> bool:
         last = self._forgotten.get(message.node)
-        if last is None or message.incarnation > last or not is_address(message.addr):
-            return False
-        self._ask_who_returns(message, port, source, now)
-        return True
+        return last is not None and message.incarnation <= last and is_address(message.addr)
 
     def _ask_who_returns(self, message: Alive, port: int, source: Endpoint, now: float) -> None:
         if self.on_return is not None and message.incarnation:
@@ -213,7 +211,7 @@ class Membership:
             if not self.leaving:
                 self._refute(message.incarnation, message.accuser, now)
                 return
-            self._queue.put(member.name, encode(message), on_done=self._leave_sent)
+            self._queue.put(member.name, encode(message), on_done=self._report_leave_done)
         elif not fast:
             self._queue.put(member.name, encode(message))
         member.incarnation = message.incarnation
@@ -315,9 +313,9 @@ class Membership:
         self._leave_pending = True
         self.apply_dead(Dead(self.me.incarnation, self.me.name, self.me.name), now)
         if not any(member.state.present for member in self.order if member is not self.me):
-            self._leave_sent()
+            self._report_leave_done()
 
-    def _leave_sent(self) -> None:
+    def _report_leave_done(self) -> None:
         # Emit LeaveDone only once, and not when `come_back` displaces the leave message from the gossip queue.
         if self._leave_pending:
             self._leave_pending = False

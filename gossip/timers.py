@@ -72,7 +72,7 @@ class Timers:
             entry.key = None
 
     def next(self) -> float | None:
-        """The earliest deadline, None if there is none."""
+        """The earliest deadline, None if there is none. It drops cancelled heap entries, which changes no result."""
         heap = self._heap
         while heap:
             at, _, entry = heap[0]

@@ -293,7 +293,8 @@ class Speaker:
         for number, _ in enumerate(page.fill(), start=1):
             if number % VIPS_PER_ITERATION == 0:
                 await anyio.lowlevel.checkpoint()
-        return msgspec.json.encode(page.document(self._update_readiness(), time.monotonic()))
+        not_ready = self._update_readiness()
+        return msgspec.json.encode(page.document(not_ready, time.monotonic()))
 
     async def journal(self, params: Mapping[str, str]) -> bytes:
         """The body of /journal. Raises ValueError for a bad parameter."""
@@ -429,9 +430,9 @@ class Speaker:
             options=options,
             peers=pods,
             rng=self._rng,
-            on_event=lambda event: self._put(partial(self._heard, event)),
+            on_event=lambda event: self._put(partial(self._handle_member_event, event)),
             on_joined=lambda: self._put(self._ring_events.joined),
-            on_keys=self._new_keys,
+            on_keys=self._set_keys,
             others=decider.others_may_own,
             reach=reach,
             ignores_label=self._options.ignore_exclude_lb,
@@ -446,7 +447,7 @@ class Speaker:
 
     # Event routing between the announcers, the ring and the Decider
 
-    def _heard(self, event: MembershipEvent) -> None:
+    def _handle_member_event(self, event: MembershipEvent) -> None:
         self._ticker.schedule.changed(self.state.last_iteration)
         self._ring_events.heard(event)
         self.members.heard(event)
@@ -459,7 +460,7 @@ class Speaker:
         for responder in self.state.responders:
             responder.probe_at(request.name, request.address)
 
-    def _probed(self, result: MemberProbed) -> None:
+    def _handle_probe_result(self, result: MemberProbed) -> None:
         self.members.probed(link_proven=result.link_proven)
         if self._ring is not None:
             self._ring.wire_evidence(result.name, result.answer, proven=result.link_proven)
@@ -486,7 +487,7 @@ class Speaker:
                 case ProbeResponder():
                     self._probe_responder(output)
                 case MemberProbed():
-                    self._probed(output)
+                    self._handle_probe_result(output)
                 case LinksChanged():
                     self._update_eligibility()
                 case NeighboursProven():
@@ -509,7 +510,7 @@ class Speaker:
         elif nodes := self.state.decider.tells_of(offer):
             self._events.announced_by(offer.service, offer.protocol, nodes, note_on(self.state, offer))
 
-    def _new_keys(self, keys: Sequence[bytes]) -> None:
+    def _set_keys(self, keys: Sequence[bytes]) -> None:
         for responder in self.state.responders:
             responder.set_keys(keys)
 

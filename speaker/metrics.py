@@ -22,7 +22,7 @@ MAX_UNANNOUNCED: Final = 100
 """The maximum number of series of `vipring_service_unannounced`. One fault can affect thousands of addresses."""
 
 
-def _together(metrics: Iterable[Metric]) -> Iterable[Metric]:
+def _merge_by_name(metrics: Iterable[Metric]) -> Iterable[Metric]:
     """Merge metrics of the same name by summing their samples. The ARP and NDP announcers export the same names."""
     families: dict[str, Metric] = {}
     for metric in metrics:
@@ -61,7 +61,9 @@ class SpeakerCollector(Collector):
         yield from self._announcements()
         yield from self._unannounced()
         yield from self._moves()
-        yield from _together(metric for announcer in self._state.announcers for metric in announcer.metrics())
+        yield from _merge_by_name(
+            metric for announcer in self._state.announcers for metric in announcer.metrics()
+        )
         yield from self._kubernetes()
         yield from self._ring()
 

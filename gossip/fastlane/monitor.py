@@ -176,7 +176,7 @@ class Monitor:
             if not late:
                 watch.interval_ended(now)
                 if watch.unanswered:
-                    self._miss(watch, now)
+                    self._handle_miss(watch, now)
             suspected = members[watch.name].state is not MemberState.ALIVE
             signed = any_silent or suspected or watch.name == signed_target or not watch.echoes.reliable
             self._send_heartbeat(watch, now, signed=signed)
@@ -329,7 +329,9 @@ class Monitor:
         self._losses = {name: loss for name, loss in self._losses.items() if not loss.is_stale(now)}
         # Iterate over the list, because a set's order differs between runs, and simulations must be reproducible.
         for name in before:
-            self._losses[name] = self._watches.setdefault(name, Watch(name, self._losses.get(name))).loss
+            if name not in self._watches:
+                self._watches[name] = Watch(name, self._losses.get(name))
+            self._losses[name] = self._watches[name].loss
         for name in [name for name, watch in self._watches.items() if not watch.unanswered]:
             if name not in self._targets:
                 del self._watches[name]
@@ -355,8 +357,9 @@ class Monitor:
         if signed:
             self._pinger.direct(watch, member, now)
 
-    def _miss(self, watch: Watch, now: float) -> None:
-        self._context.counters.doubts += watch.begin_silence(now)
+    def _handle_miss(self, watch: Watch, now: float) -> None:
+        began = watch.begin_silence(now)
+        self._context.counters.doubts += began
         watch.record_miss(now, proven=self._quorum.proven_since(watch, watch.sent_at))
         if watch.misses > _PROBED_MISSES:
             return
@@ -391,7 +394,8 @@ class Monitor:
         members = self._membership.members
         for watch in [watch for watch in self._watches.values() if watch.is_worth_a_retry]:
             member = members[watch.name]
-            self._context.counters.doubts += watch.begin_silence(now)
+            began = watch.begin_silence(now)
+            self._context.counters.doubts += began
             if not watch.quick.begun:
                 self._report(watch, member, now)
                 self._pinger.through_any(member, self._watches, now)

@@ -29,7 +29,7 @@ class Pinger:
 
     def direct(self, watch: Watch, member: Member, now: float) -> None:
         """Send a UDP ping to a monitored member."""
-        ping = self._ping(member, Way.DIRECT, now)
+        ping = self._register_ping(member, Way.DIRECT, now)
         watch.loss.record_sent(ping.seq, now)
         if watch.accused or member.state is MemberState.SUSPECT:
             # Attach a Suspect message, so that the member can refute it at once. The gossiped copies may have been lost
@@ -41,7 +41,7 @@ class Pinger:
 
     def over_tcp(self, member: Member, now: float, timeout_s: float) -> None:
         """Ping a member over a new connection."""
-        ping = self._ping(member, Way.BY_TCP, now)
+        ping = self._register_ping(member, Way.BY_TCP, now)
         self._exchanges.open(StreamPurpose.PING, member.endpoint, now, timeout_s=timeout_s, ping=ping)
 
     def through_any(self, member: Member, watches: Mapping[str, Watch], now: float) -> None:
@@ -60,7 +60,8 @@ class Pinger:
             if relay.name not in watches:
                 # Ping the intermediary too, because its ack shows that this node's own link works. This node needs that
                 # evidence before it accuses anyone, and all members that it monitors may be silent.
-                self._transmitter.send_alone(relay.endpoint, encode(self._ping(relay, Way.DIRECT, now)))
+                ping = self._register_ping(relay, Way.DIRECT, now)
+                self._transmitter.send_alone(relay.endpoint, encode(ping))
 
     def through(self, relay: Member, member: Member, now: float) -> None:
         """Ask `relay` to ping `member`."""
@@ -71,6 +72,7 @@ class Pinger:
         )
         self._transmitter.send_alone(relay.endpoint, encode(request))
 
-    def _ping(self, member: Member, way: Way, now: float) -> Ping:
+    def _register_ping(self, member: Member, way: Way, now: float) -> Ping:
         me = self._me
-        return Ping(self._probes.ask(member.name, way, now), member.name, me.addr, me.port, me.name)
+        sequence = self._probes.ask(member.name, way, now)
+        return Ping(sequence, member.name, me.addr, me.port, me.name)

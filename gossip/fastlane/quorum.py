@@ -78,7 +78,8 @@ class Quorum:
         if decision is Decision.ACCUSE:
             self._accuse(watch, now)
         elif decision is Decision.HOLD_BACK:
-            self._context.counters.vetoes += watch.hold_back()
+            first = watch.hold_back()
+            self._context.counters.vetoes += first
 
     def delays(self, watch: Watch, now: float) -> tuple[str, ...]:
         """Return why a member is not accused, although it has missed the configured number of heartbeats."""

@@ -27,7 +27,7 @@ def shrink(
     best = outcome
     left = runs
 
-    def breaks(schedule: tuple[AnyFault, ...]) -> bool:
+    def try_adopt(schedule: tuple[AnyFault, ...]) -> bool:
         nonlocal best, left
         if left <= 0:
             return False
@@ -44,7 +44,7 @@ def shrink(
         place = 0
         while place < len(best.schedule):
             shorter = best.schedule[:place] + best.schedule[place + size :]
-            if not breaks(shorter):
+            if not try_adopt(shorter):
                 place += size
         size //= 2
     for place in range(len(best.schedule)):
@@ -53,5 +53,5 @@ def shrink(
             fewer = tuple(other for other in named(fault) if other != name)
             if fewer:
                 lighter = msgspec.structs.replace(fault, members=fewer)
-                breaks((*best.schedule[:place], lighter, *best.schedule[place + 1 :]))
+                try_adopt((*best.schedule[:place], lighter, *best.schedule[place + 1 :]))
     return best

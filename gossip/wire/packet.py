@@ -168,7 +168,7 @@ class PacketCodec:
         if found is None:
             raise DecodeError(RejectReason.TRUNCATED, "ends within its label")
         check_label(found.text, self._label)
-        data = self._unsealed(data[found.size :], source)
+        data = self._unseal_and_record_key(data[found.size :], source)
         if data[:1] == b"\x0c":
             if len(data) < 5:
                 raise DecodeError(RejectReason.TRUNCATED, "CRC without a message")
@@ -178,7 +178,7 @@ class PacketCodec:
             return body
         return data
 
-    def _unsealed(self, data: bytes, source: Endpoint | None) -> bytes:
+    def _unseal_and_record_key(self, data: bytes, source: Endpoint | None) -> bytes:
         peers = self.peers
         if peers is None:
             return data

@@ -139,7 +139,12 @@ class Bgp(Announcer, Advertiser):
         from speaker.bgp.reconcile import PeerSessions
 
         self._routers = PeerSessions(
-            self._node, self._routes, hop=self._hop, put=self._loop.put, on_news=self._heard, rng=self._rng
+            self._node,
+            self._routes,
+            hop=self._hop,
+            put=self._loop.put,
+            on_news=self._handle_news,
+            rng=self._rng,
         )
         self._loaded.set()
         self._loop.emit(self._reconcile_peers())
@@ -229,7 +234,7 @@ class Bgp(Announcer, Advertiser):
 
     # Handlers for the events that the BGP sessions report
 
-    def _heard(self, name: str, news: News) -> None:
+    def _handle_news(self, name: str, news: News) -> None:
         from announcer.bgp.session import Changed, Oddity, State, Told
         from speaker.bgp.logevents import note_session_change
 

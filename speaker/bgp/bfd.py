@@ -48,7 +48,7 @@ class BfdMonitor:
     """The BFD sessions of this node. `lost` is called with the name of a router that has become unreachable."""
 
     def __init__(self, lost: Callable[[str], None]) -> None:
-        self._bfd = Bfd(self._changed, self._problem)
+        self._bfd = Bfd(self._handle_change, self._log_problem)
         self._lost = lost
         self._routers: Mapping[str, PeerSession] = {}
         self._watched: dict[PeerSession, _Watched] = {}
@@ -167,7 +167,7 @@ class BfdMonitor:
             name for name, router in routers if router in self._watched and self._watched[router].key == key
         ]
 
-    def _changed(self, report: SessionReport) -> None:
+    def _handle_change(self, report: SessionReport) -> None:
         for name in self._names(report.key):
             if report.path is Path.DOWN:
                 log.warning("bfdDown", peer=name, error=report.reason)
@@ -177,7 +177,7 @@ class BfdMonitor:
             else:
                 log.info("bfdChanged", peer=name, state=str(report.path), reason=report.reason)
 
-    def _problem(self, report: SessionReport) -> None:
+    def _log_problem(self, report: SessionReport) -> None:
         for name in self._names(report.key):
             log.warning("bfdProblem", peer=name, error=report.problem)
 

@@ -100,15 +100,15 @@ class SessionEvents:
         if not self._recorder.record_on_node("Warning", "bgpSessionDown", message):
             return False
         self._warned.add(session.peer)
-        self._on_peer(session, "Warning", "sessionDown", message)
+        self._post_on_peer(session, "Warning", "sessionDown", message)
         return True
 
     def _note_recovery(self, session: OwnSession) -> None:
         message = f"the BGP session with {session.peer} is established"
         self._recorder.record_on_node("Normal", "bgpSessionUp", message)
-        self._on_peer(session, "Normal", "sessionUp", message)
+        self._post_on_peer(session, "Normal", "sessionUp", message)
 
-    def _on_peer(self, session: OwnSession, kind: str, reason: str, message: str) -> None:
+    def _post_on_peer(self, session: OwnSession, kind: str, reason: str, message: str) -> None:
         name = session.config.name if session.config is not None else ""
         self._recorder.record_on_peer(name, kind, reason, f'on node "{self._decider.node}", {message}')
 

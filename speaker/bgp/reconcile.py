@@ -57,7 +57,7 @@ class PeerSessions:
         rng: random.Random,
     ) -> None:
         self.by_name: Final[dict[str, PeerSession]] = {}
-        self.watch: Final = BfdMonitor(self._lost)
+        self.watch: Final = BfdMonitor(self._handle_path_down)
         self._node = node
         self._routes = routes
         self._hop = hop
@@ -123,7 +123,7 @@ class PeerSessions:
 
     def _begin(self, name: str, peer: Peer) -> None:
         log.info("peerAdded", peer=name, localASN=peer.shown_asn, peerASN=peer.peer_asn)
-        heard = partial(self._heard, name)
+        heard = partial(self._queue_news, name)
         router = PeerSession(peer, self._node, rng=self._rng, on_news=heard)
         self.by_name[name] = router
         router.name = name
@@ -155,10 +155,10 @@ class PeerSessions:
             {prefix: route for prefix, route in routes.items() if router.wanted.get(prefix) != route}
         )
 
-    def _heard(self, name: str, news: News) -> None:
+    def _queue_news(self, name: str, news: News) -> None:
         """Queue an event of the BGP session `name` for the speaker's main loop. It may be called at any time."""
         self._put(partial(self._on_news, name, news))
 
-    def _lost(self, name: str) -> None:
+    def _handle_path_down(self, name: str) -> None:
         if name in self.by_name:
             self.by_name[name].path_down()

@@ -46,7 +46,8 @@ class ProxyProbe:
             return False
         try:
             # A refusal is no proof: without a proxy, the SYN follows the default route, and a gateway may refuse it.
-            self._socket = self._socket or ProbeSocket(4, refusals=False)
+            if self._socket is None:
+                self._socket = ProbeSocket(4, refusals=False)
         except OSError:
             self._syn = None
             return False

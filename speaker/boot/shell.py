@@ -129,7 +129,7 @@ class BootKeeper:
         loss.set_missing(missing, now, can_probe=can_probe)
         needs_members = self.probing
         if needs_members and (tick or not self._read):
-            self._read_members()
+            self._update_members()
         self._read = needs_members
         if wait.awaits_proxy and (self._has_kube_proxy() or self._proxy.version is None):
             wait.proxy_works()
@@ -165,7 +165,8 @@ class BootKeeper:
             else:
                 with suppress(OSError):
                     # Open just one ProbeSocket: although it is created for IPv4, it sends SYNs of both IP versions.
-                    self._socket = self._socket or ProbeSocket(4)
+                    if self._socket is None:
+                        self._socket = ProbeSocket(4)
                     self._socket.send(output)
 
     def close(self) -> None:
@@ -179,7 +180,7 @@ class BootKeeper:
         meta = self._ring.advertised_meta if self._ring is not None else None
         return meta is not None and bool(meta.kube_proxy)
 
-    def _read_members(self) -> None:
+    def _update_members(self) -> None:
         if self._ring is None:
             return
         members = self._ring.table
@@ -216,7 +217,8 @@ class BootKeeper:
         decided = decider.config is not None and not (leaves_to and decider.pending)
         if self._ring is not None and inputs != self._applied and decided:
             self._applied = inputs
-            self._ring.set_waiting(unproven, self._withhold(leaves_to), gave_up=wait.gave_up)
+            prefixes = self._withhold(leaves_to)
+            self._ring.set_waiting(unproven, prefixes, gave_up=wait.gave_up)
         state.wait = self._status()
         if self._unmarked and decider.config is not None and not wait.unproven:
             self._unmarked = False

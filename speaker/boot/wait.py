@@ -87,7 +87,7 @@ class BootWait:
         if self._pods is not None and configured:
             lacks_pods = self._probe_pods(self._pods, now)
         if self._old_pods is not None and configured:
-            self._check_own(self._old_pods, now)
+            self._probe_own_pods(self._old_pods, now)
         self.unproven = lacks_pods or (configured and (self.awaits_proxy or self._old_pods is not None))
         # Do not leave addresses to nodes whose Pods ignore our probes, since those nodes may be broken. The exception
         # is while this node has no working service proxy, because it then cannot forward anything itself.
@@ -138,7 +138,7 @@ class BootWait:
             unreached = (self._node,)
         return WaitStatus(POD_NETWORK, unreached)
 
-    def _check_own(self, pods: OldPods, now: float) -> None:
+    def _probe_own_pods(self, pods: OldPods, now: float) -> None:
         if now >= pods.round_at and (listed := self._listed()) is not None:
             self._outputs += pods.probe(listed, now)
         if pods.are_gone(now):

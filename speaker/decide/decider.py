@@ -101,7 +101,7 @@ class Decider(DecisionState):
         self._before: dict[Address, str | None] = {}
         self._next_hops_due = False
         self._owned_once: set[Address] = set()
-        self._steps = MemberSteps(self.election, self._moved)
+        self._steps = MemberSteps(self.election, self._touch_all)
         self._relayed = RelayedRoutes(self._next_hops, node)
 
     # Input from Kubernetes
@@ -156,7 +156,7 @@ class Decider(DecisionState):
         self._nodes[node.metadata.name] = node
         view = node_view(node, ignore_exclude_label=self._ignore_exclude_label, heed_cordon=self._heed_cordon)
         known = self.election.node(view.name)
-        self._moved(self.election.set_node(view), "nodeChanged")
+        self._touch_all(self.election.set_node(view), "nodeChanged")
         self._index_node(view.name, known)
         if view != known:
             self._queue_anycast(view.name, "nodeChanged")
@@ -174,7 +174,7 @@ class Decider(DecisionState):
         self._nodes.pop(name, None)
         self._relabelled.add(name)
         known = self.election.node(name)
-        self._moved(self.election.remove_node(name), "nodeDeleted")
+        self._touch_all(self.election.remove_node(name), "nodeDeleted")
         self._index_node(name, known)
         self._queue_anycast(name, "nodeDeleted")
         self._next_hops_due = True
@@ -227,7 +227,7 @@ class Decider(DecisionState):
         moved = self.election.set_dialect(
             order, serving_alike=serving_alike, maintenance=maintenance, by_segment=by_segment
         )
-        self._moved(moved, cause)
+        self._touch_all(moved, cause)
         for name in self._nodes:
             self._index_node(name, self.election.node(name))
         for key in self._views:
@@ -356,7 +356,7 @@ class Decider(DecisionState):
         """The sorted keys of the Services that have addresses, but no advertisement or peer for any of them."""
         return unadvertised(self)
 
-    def _moved(self, addresses: Iterable[Address], cause: str) -> None:
+    def _touch_all(self, addresses: Iterable[Address], cause: str) -> None:
         for address in addresses:
             self._touch(address, cause)
 
@@ -386,13 +386,14 @@ class Decider(DecisionState):
         most = max(1, HASHES_A_BATCH // max(1, len(self.election.eligible)))
         evaluated = []
         for key in list(islice(self._dirty, min(most, SERVICES_A_BATCH))):
-            self._resolve(key, self._dirty.pop(key))
+            cause = self._dirty.pop(key)
+            self._resolve(key, cause)
             evaluated.append(key)
             work += self._work_of(key)
             if work >= MAX_ENDPOINTS:
                 break
         holders, rerouted = self._relayed.settle()
-        self._moved(holders, "nextHopsChanged")
+        self._touch_all(holders, "nextHopsChanged")
         for key in rerouted:
             self._dirty.setdefault(key, "nextHopsChanged")
         return evaluated
@@ -427,7 +428,7 @@ class Decider(DecisionState):
         peers = self.config.peers if self.config is not None else ()
         views = ((node, self.election.node(name)) for name, node in self._nodes.items())
         nodes = (node for node, view in views if view is not None and not view.excluded)
-        self._moved(self._next_hops.settle(peers, nodes, known=self._rules.extensions), "nextHopsChanged")
+        self._touch_all(self._next_hops.settle(peers, nodes, known=self._rules.extensions), "nextHopsChanged")
 
     def _settle_members(self) -> None:
         """Pass a bounded number of pending membership changes to the election."""
@@ -461,8 +462,8 @@ class Decider(DecisionState):
             for address in view.addresses if view is not None else ():
                 self._touch(address, cause)
             if view is not None:
-                self._moved(self._elect(view), cause)
-            self._moved(self.election.renew(key), cause)
+                self._touch_all(self._elect(view), cause)
+            self._touch_all(self.election.renew(key), cause)
             return
         for address in old.addresses if old is not None else ():
             self._touch(address, cause)
@@ -473,7 +474,7 @@ class Decider(DecisionState):
                 del self._users[address]
         if view is None:
             self._views.pop(key, None)
-            self._moved(self.election.remove_service(key), cause)
+            self._touch_all(self.election.remove_service(key), cause)
             return
         self._views[key] = view
         for address in view.addresses:
@@ -482,7 +483,7 @@ class Decider(DecisionState):
             for other in self._last.losers(self.services[key], users, self.services):
                 self._dirty.setdefault(other, "addressGiven")
             self._users[address] = (*users, key)
-        self._moved(self._elect(view), cause)
+        self._touch_all(self._elect(view), cause)
 
     def _elect(self, view: ServiceView) -> set[Address]:
         """Pass those of a Service's addresses that need an owner to the election.

@@ -129,7 +129,8 @@ class NextHops:
         moved = set(before ^ self._addresses)
         for gone in before - self._addresses:
             moved |= self._election.remove_service(_USER + str(gone))
-        return moved | self._elect()
+        elected = self._elect()
+        return moved | elected
 
     def _elect(self) -> set[Address]:
         moved: set[Address] = set()

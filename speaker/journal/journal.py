@@ -277,7 +277,7 @@ class Journal:
         if address in self._held or not self._decider.users(address):
             return None
         self._held.add(address)
-        self._arrived("claims", address, arrival, at)
+        self._add_arrival("claims", address, arrival, at)
         if arrival.previous not in (None, self._node):
             self.moves[arrival.cause] += 1
             if arrival.cause is Cause.NODE_DEAD:
@@ -363,7 +363,7 @@ class Journal:
         return msgspec.json.encode(page)
 
     def _merge_with_pending(self, change: OwnerChange, now: float) -> OwnerChange:
-        """Return `change` with `previous` set to the node that last announced the address.
+        """Drop the address's pending arrival. Return `change` with `previous` set to the node that last announced it.
 
         If the election moved the address from A to B and then to C before B announced it, `previous` becomes A.
         """
@@ -384,9 +384,9 @@ class Journal:
         if self._is_expected(address, node):
             arrival = self._elsewhere.pop(address)
         if self._decider.users(address):
-            self._arrived("sightings", address, arrival, at)
+            self._add_arrival("sightings", address, arrival, at)
 
-    def _arrived(self, log: str, address: Address, arrival: Arrival, at: float) -> None:
+    def _add_arrival(self, log: str, address: Address, arrival: Arrival, at: float) -> None:
         entry = AddressEntry(
             self._time(at),
             "announced",

@@ -47,7 +47,7 @@ class UnannouncedAddresses:
         addresses: list[Address] = []
         for key in decisions.services:
             addresses += self._reindex(key)
-        self._check((*addresses, *decisions.touched), at)
+        self._record_changes((*addresses, *decisions.touched), at)
 
     def record_session(self, peer: str, at: float, *, established: bool) -> None:
         """Note the state of a BGP session. If it was this node's first or last, all BGP addresses are checked."""
@@ -68,7 +68,7 @@ class UnannouncedAddresses:
             self._to_check = [
                 address for address, entry in self.current.items() if entry.reason == Reason.NO_PEERS
             ]
-        self._check(self._to_check[:ADDRESSES_PER_TICK], at)
+        self._record_changes(self._to_check[:ADDRESSES_PER_TICK], at)
         del self._to_check[:ADDRESSES_PER_TICK]
 
     def _reindex(self, key: str) -> set[Address]:
@@ -85,7 +85,7 @@ class UnannouncedAddresses:
                 del self._holders[address]
         return before | after
 
-    def _check(self, addresses: Iterable[Address], at: float) -> None:
+    def _record_changes(self, addresses: Iterable[Address], at: float) -> None:
         ownerless = cache(self._decider.ownerless)
         for address in addresses:
             last = self.current.get(address)

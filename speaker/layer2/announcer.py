@@ -454,7 +454,7 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
         emit = self._loop.emit
         match event:
             case AddressAnnounced():
-                self._on_wire(event)
+                self._handle_announcement(event)
             case Withdrawn():
                 emit(announced.remove_address(event.address))
                 if self._leaving and not announced.addresses():
@@ -479,14 +479,14 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
             case InterfaceFailed():
                 log.warning("interfaceFailed", interface=event.interface, error=event.detail)
             case LinkProven():
-                self._link(event)
+                self._handle_link_check(event)
             case ClaimChanged():
                 line = self.claims.record_claim(event, time.monotonic())
                 if line is not None:
                     emit([line])
                 emit(announced.withdraw_if_silent(event.address))
             case ForeignAnswer():
-                self._conflict(event)
+                self._handle_conflict(event)
             case MemberEvidence():
                 self._node_link.set_gateways(event.gateways, time.monotonic())
                 name = self._responder.name_of(event.name)
@@ -504,7 +504,7 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
             case _:
                 assert_never(event)
 
-    def _on_wire(self, event: AddressAnnounced) -> None:
+    def _handle_announcement(self, event: AddressAnnounced) -> None:
         """The first gratuitous frame for an address was sent on an interface."""
         if not self._resumption.is_repeat(event.address, event.interface):
             log.info("announced", ip=event.address, interface=event.interface)
@@ -549,7 +549,7 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
             case Sighted():
                 pass  # Only the journal needs this event, and has already recorded it.
 
-    def _link(self, event: LinkProven) -> None:
+    def _handle_link_check(self, event: LinkProven) -> None:
         """Record the result of an interface's link check.
 
         A failure is advertised in the ring, so that the next node in the ranking takes over the segment's addresses.
@@ -567,7 +567,7 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
             )
         self._loop.emit([LinksChanged()])
 
-    def _conflict(self, event: ForeignAnswer) -> None:
+    def _handle_conflict(self, event: ForeignAnswer) -> None:
         line = self.claims.record_conflict(event)
         logged_before = self.claims.note_logged(event)
         if not logged_before:

@@ -57,17 +57,17 @@ class Journaling:
             case Sighted(address, name, at):
                 return lambda journal: journal.record_sighting(address, self._claims.name_of(name), at)
             case ClaimChanged():
-                return lambda journal: self._changed(journal, event, now)
+                return lambda journal: self._record_claim_change(journal, event, now)
             # Record a withdrawal here only for an address without a claim. Otherwise a ClaimChanged event follows,
             # which records it with the exact reason.
             case Withdrawn(address) if self._claims.view(address) is None:
                 return lambda journal: journal.record_withdrawal(address, "notOurs", now)
             case LeaseExpired(at):
                 addresses = self._announced.addresses()
-                return lambda journal: _expired(journal, addresses, at, self._stalled_since(at))
+                return lambda journal: _record_expiry(journal, addresses, at, self._stalled_since(at))
             case Stalled(at, seconds):
                 self._stall = event
-                return lambda journal: _stalled(journal, at, seconds)
+                return lambda journal: _record_stall(journal, at, seconds)
             case MemberEvidence(name, Answer.ANSWERED):
                 return lambda journal: journal.record_heard(self._claims.name_of(name), now)
             case MemberEvidence(_, Answer.SILENT, proven=False):
@@ -80,7 +80,7 @@ class Journaling:
         stall = self._stall
         return stall.at - stall.seconds if stall is not None and now - stall.at < _AFTER_STALL_S else None
 
-    def _changed(self, journal: Journal, event: ClaimChanged, now: float) -> None:
+    def _record_claim_change(self, journal: Journal, event: ClaimChanged, now: float) -> None:
         reason = word_of(event.reason)
         if event.state not in ANSWERING:
             stalled_at = self._stalled_since(now) if event.reason is Reason.FENCED else None
@@ -93,12 +93,14 @@ class Journaling:
             journal.record_claim(event.address, reason, holder, silent)
 
 
-def _stalled(journal: Journal, at: float, seconds: float) -> None:
+def _record_stall(journal: Journal, at: float, seconds: float) -> None:
     journal.record_stall(f"the responder did not run for {seconds:.2f} s", at - seconds)
     journal.record_deafness(at - seconds, at)
 
 
-def _expired(journal: Journal, addresses: Collection[Address], at: float, stalled: float | None) -> None:
+def _record_expiry(
+    journal: Journal, addresses: Collection[Address], at: float, stalled: float | None
+) -> None:
     if stalled is None:
         journal.record_stall("the speaker did not renew the responder's lease", at)
     for address in addresses:

@@ -115,7 +115,7 @@ class Relay(Announcer, ReadinessCheck, Listener):
         self._proxy = ProxyVersion(
             read_version,
             lambda: decider.node_object(decider.node).host_ip,
-            lambda limited: self._input(partial(self._core.set_list_budget, limited=limited)),
+            lambda limited: self._feed_core(partial(self._core.set_list_budget, limited=limited)),
         )
         self._runs = child is not None and mode != "off"
         self._sockets: dict[int, ProbeSocket] = {}
@@ -147,20 +147,20 @@ class Relay(Announcer, ReadinessCheck, Listener):
         self._addresses_changed |= bool(decisions.touched)
         if decisions.table is not None:
             self._announcing = bool(decisions.table)
-        self._input(partial(self._core.decided, decisions))
+        self._feed_core(partial(self._core.decided, decisions))
         return []
 
     @override
     def set_members(self, views: Iterable[MemberView]) -> None:
-        self._input(partial(self._core.set_members, views))
+        self._feed_core(partial(self._core.set_members, views))
 
     @override
     def member_changed(self, view: MemberView) -> None:
-        self._input(partial(self._core.member_changed, view))
+        self._feed_core(partial(self._core.member_changed, view))
 
     def member_doubted(self, view: MemberView) -> None:
         """Probe a member that has missed a heartbeat."""
-        self._input(partial(self._core.member_doubted, view))
+        self._feed_core(partial(self._core.member_doubted, view))
 
     def member_probed(self, result: MemberProbed) -> None:
         """Pass the result of a node's ARP or NDP probe to the core, even if the ring asked for the probe."""
@@ -168,15 +168,15 @@ class Relay(Announcer, ReadinessCheck, Listener):
 
     def set_speakers(self, nodes: Collection[str]) -> None:
         """Replace the names of the nodes that have a speaker Pod."""
-        self._input(partial(self._core.set_speakers, nodes))
+        self._feed_core(partial(self._core.set_speakers, nodes))
 
     def set_api_servers(self, endpoints: Collection[tuple[str, int]]) -> None:
         """Replace the addresses and ports of the Service `default/kubernetes`."""
-        self._input(partial(self._core.set_api_servers, endpoints))
+        self._feed_core(partial(self._core.set_api_servers, endpoints))
 
     def set_marked(self, nodes: Mapping[str, MarkedNode]) -> None:
         """Replace the Pods that the reporter has marked as not ready, by dead node."""
-        self._input(partial(self._core.set_marked, nodes))
+        self._feed_core(partial(self._core.set_marked, nodes))
 
     def on_api_server_dead(self, callback: Callable[[], None]) -> None:
         """Register a callback for when connections to a dead API server are reset.
@@ -190,7 +190,7 @@ class Relay(Announcer, ReadinessCheck, Listener):
         if (held, expired) != (self._held, self._expired):
             self._held = held
             self._expired = expired
-            self._input(partial(self._core.set_wait, held=held, expired=expired))
+            self._feed_core(partial(self._core.set_wait, held=held, expired=expired))
 
     @override
     def tick(self, now: float) -> None:
@@ -229,7 +229,7 @@ class Relay(Announcer, ReadinessCheck, Listener):
         if notified:
             if self._listing.routes_have_changed():
                 watch.subscribe(SEGMENTS, self._segments_changed, at_once=True)
-            self._read_filters()
+            self._update_filters()
 
     # Queries about the relay's state: whether announcements may begin, and data for /readyz, /status and metrics
 
@@ -335,7 +335,7 @@ class Relay(Announcer, ReadinessCheck, Listener):
                 while not child.ended:
                     await anyio.wait_readable(child.fileno())
                     for event in child.receive():
-                        self._heard(event, tasks)
+                        self._handle_event(event, tasks)
                 tasks.cancel_scope.cancel()
         finally:
             watch.unsubscribe(SEGMENTS, self._segments_changed)
@@ -352,7 +352,7 @@ class Relay(Announcer, ReadinessCheck, Listener):
 
     def _segments_changed(self, found: Listing) -> None:
         self._listing = found
-        self._read_filters()
+        self._update_filters()
         excluded = self._excluded
         listed = found.interfaces.items()
         interfaces = {index: name for index, name in listed if excluded is None or not excluded.search(name)}
@@ -362,12 +362,12 @@ class Relay(Announcer, ReadinessCheck, Listener):
             for index, name in listed
             if name in assessed.unusable
         ]
-        self._input(
+        self._feed_core(
             partial(self._core.set_segments, found.segments, interfaces=interfaces, unusable=unusable)
         )
 
-    def _read_filters(self) -> None:
-        self._input(
+    def _update_filters(self) -> None:
+        self._feed_core(
             partial(
                 self._core.set_strict, strict_interfaces(segment.name for segment in self._listing.segments)
             )
@@ -381,7 +381,7 @@ class Relay(Announcer, ReadinessCheck, Listener):
             child.flush()
             for probe_socket in self._sockets.values():
                 self._receive_replies(probe_socket)
-            self._input(self._core.handle_timer)
+            self._feed_core(self._core.handle_timer)
 
     def _set_alarm(self) -> None:
         if self._alarm is not None:
@@ -412,9 +412,9 @@ class Relay(Announcer, ReadinessCheck, Listener):
 
         replies = probes.receive()
         if replies:
-            self._input(receive)
+            self._feed_core(receive)
 
-    def _input(self, call: Callable[[float], None]) -> None:
+    def _feed_core(self, call: Callable[[float], None]) -> None:
         """Run `call`, an input to `RelayCore`, with the current time, and send the resulting probes and commands.
 
         The timer is rescheduled if the core's next deadline is now earlier.
@@ -458,7 +458,7 @@ class Relay(Announcer, ReadinessCheck, Listener):
 
     # Handlers for the events of the child process that writes the nftables rules
 
-    def _heard(self, event: Event, tasks: TaskGroup) -> None:
+    def _handle_event(self, event: Event, tasks: TaskGroup) -> None:
         self._quiet_checks = 0
         match event:
             case messages.Available():
@@ -476,10 +476,10 @@ class Relay(Announcer, ReadinessCheck, Listener):
                 if event.tcp or event.udp:
                     self._emit(logevents.flows_line(event))
             case messages.ConnectionsReset():
-                self._input(partial(self._core.receive_resets, event))
+                self._feed_core(partial(self._core.receive_resets, event))
             case messages.Counters():
                 self._counters = event
-                self._input(partial(self._core.receive_counters, event))
+                self._feed_core(partial(self._core.receive_counters, event))
             case messages.ClientListUsage():
                 self._lists = event
             case messages.Connections():
@@ -513,10 +513,10 @@ class Relay(Announcer, ReadinessCheck, Listener):
             if isinstance(event, messages.Available)
             else event.reason is Reason.NO_KUBE_PROXY
         )
-        self._input(
+        self._feed_core(
             partial(self._core.set_connection_relaying_only, self._availability.connection_relaying_only)
         )
-        self._input(partial(self._core.set_available, event.version, works, no_kube_proxy=missing))
+        self._feed_core(partial(self._core.set_available, event.version, works, no_kube_proxy=missing))
         self._loop.emit([KubeProxyFound(frozenset(self._availability.working))])
         if self._rules_written:
             self._report_proven()
