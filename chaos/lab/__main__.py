@@ -70,9 +70,10 @@ async def _hold(nodes: int, with_vipring: bool, image: Path | None) -> None:
     ):
         await _name_client(lab)
         await _route_any_pool(lab)
+        address = None
         if with_vipring:
             await install_vipring(lab)
-        address = await _example(lab) if with_vipring else None
+            address = await _apply_example(lab)
         print(lab.describe(), end="\n\n")
         url = ""
         if with_vipring:
@@ -113,7 +114,7 @@ async def _route_any_pool(lab: Lab) -> None:
             raise LabError(f"the lab's router takes no default route: {said.strip()}")
 
 
-async def _example(lab: Lab) -> str | None:
+async def _apply_example(lab: Lab) -> str | None:
     """Apply the README's Service, and return its address once its Pods are ready. None on a machine without nginx."""
     try:
         find_image("nginx")

@@ -211,12 +211,11 @@ def bound_capabilities(keep: Iterable[str]) -> None:
     """Drop every capability but `keep` from the bounding set, and all that could be inherited."""
     kept = set(keep)
     for number, name in enumerate(CAPABILITIES):
+        if name in kept:
+            continue
+        result = _libc.prctl(_PR_CAPBSET_DROP, number, 0, 0, 0)
         # EINVAL: this kernel does not know the capability.
-        if (
-            name not in kept
-            and _libc.prctl(_PR_CAPBSET_DROP, number, 0, 0, 0) != 0
-            and ctypes.get_errno() != 22
-        ):
+        if result != 0 and ctypes.get_errno() != 22:
             _check(-1, f"prctl CAPBSET_DROP {name}")
     _libc.prctl(_PR_CAP_AMBIENT, _PR_CAP_AMBIENT_CLEAR_ALL, 0, 0, 0)
 

@@ -50,7 +50,7 @@ def _enter_namespaces() -> None:
     kernel.map_user(0, uid, 0, gid)
 
 
-def _mounts(run_dir: str) -> None:
+def _make_mounts(run_dir: str) -> None:
     kernel.make_private()
     kernel.mount("proc", "/proc", "proc", kernel.MS_NOSUID | kernel.MS_NODEV | kernel.MS_NOEXEC)
     # Named network namespaces of the lab are files below /run; a run directory down there must stay in sight.
@@ -62,14 +62,14 @@ def _mounts(run_dir: str) -> None:
     os.close(keep)
 
 
-def _engine(settings: EngineSettings) -> NoReturn:
+def _become_engine(settings: EngineSettings) -> NoReturn:
     try:
         # The launcher lies outside of this pid namespace, which shows as 0.
         kernel.die_with_parent(0)
         for number in _NOT_OURS:
             # What is ignored stays so in every process of the lab, and no shell could trap it.
             signal.signal(number, signal.SIG_DFL)
-        _mounts(settings.run_dir)
+        _make_mounts(settings.run_dir)
         # Imported here, so that the process that stands by stays small.
         from chaos.lab.engine import run_engine
 
@@ -116,7 +116,7 @@ def main() -> int:
             return 1
         pid = os.fork()
         if pid == 0:
-            _engine(settings)
+            _become_engine(settings)
         os.close(settings.listener)
         write(sys.stdout.fileno(), Reply(event="pid", pid=pid))
         return _stand_by(pid)

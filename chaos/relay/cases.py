@@ -226,7 +226,7 @@ async def _drop(site: Site, node: str, hooks: Sequence[str], matches: Sequence[s
     await awkward.run(site.lab, node, ["nft", f"table inet ringcut {{ {chains}}}"])
 
 
-async def _pods_shut(site: Site) -> float:
+async def _shut_pods(site: Site) -> float:
     """Each node drops what it would forward to its own Pod, while both kinds of relaying go on."""
     await _relaying_node_dies(site)
     for node in site.up:
@@ -436,7 +436,7 @@ _ALL: Final = (
         name="pods-shut",
         summary="a FORWARD drop shuts all Pods while packets get second chances and second choices",
         setting=_opened_afterwards,
-        act=_pods_shut,
+        act=_shut_pods,
         clients=(("requests", CLUSTER), ("connections", CLUSTER)),
         shuts_out=True,
     ),

@@ -222,7 +222,7 @@ async def _leader_dies(site: Site) -> None:
     await _controller_dies(site, leader=True)
 
 
-async def _standby_is_down(site: Site) -> None:
+async def _power_off_standby(site: Site) -> None:
     node = await _controller_dies(site, leader=False)
 
     async def noticed() -> bool:
@@ -232,7 +232,7 @@ async def _standby_is_down(site: Site) -> None:
     await until(f"{node} stays Ready", noticed, WITHIN_S)
 
 
-async def _new_services_after_upgrade(site: Site, *, options: Sequence[str] = ()) -> Wait:
+async def _upgrade_and_time_services(site: Site, *, options: Sequence[str] = ()) -> Wait:
     """Services are created for a while, because a controller may serve the first one and then be deleted."""
     await site.helm.upgrade(f"--set-string=controller.podAnnotations.restarted={next(_numbers)}", *options)
     longest_s = 0.0
@@ -372,7 +372,7 @@ _ALL: Final = (
         act=_leader_dies,
         clients=(),
         # The node still counts as Ready. If the hook's Job went there, Helm would wait and change nothing.
-        surveys=[partial(_new_services_after_upgrade, options=["--no-hooks"])],
+        surveys=[partial(_upgrade_and_time_services, options=["--no-hooks"])],
     ),
     *CORDON_CASES,
     Case(
@@ -393,9 +393,9 @@ _ALL: Final = (
         name="upgrade-standby-down",
         summary="`helm upgrade` from the previous release while the other controller's node is down",
         setting=_on_release,
-        act=_standby_is_down,
+        act=_power_off_standby,
         clients=(),
-        surveys=[_new_services_after_upgrade],
+        surveys=[_upgrade_and_time_services],
     ),
 )
 CASES: Final = {case.name: case for case in _ALL}

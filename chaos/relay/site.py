@@ -188,7 +188,7 @@ class Site:
         return next(masqueraded, self.node_of(pod))
 
     def first_port(self, *, trial: bool = False) -> int:
-        """The first of PORT_BLOCK source ports for one client.
+        """Take the next PORT_BLOCK source ports for one client, and return the first.
 
         A trial, whose SYNs may fail, gets TRIAL_BLOCK others.
         """
@@ -201,7 +201,11 @@ class Site:
 
         Open connections have their own.
         """
-        first, ports = (_KEPT_PORTS[mode], _KEPT_BLOCK) if mode in _KEPT_PORTS else (self.first_port(), ports)
+        if mode in _KEPT_PORTS:
+            first = _KEPT_PORTS[mode]
+            ports = _KEPT_BLOCK
+        else:
+            first = self.first_port()
         port = PORT_SHIFT + (backend.BULK_PORT if mode in _BULK_MODES else backend.LINE_PORT)
         return await running.start_traffic(
             self.lab.client_exec if self.stage.way is None else self.lab.far_client_exec,
@@ -432,7 +436,9 @@ async def running_site(
     `install_chart` replaces the usual `helm install`. The nodes then have only today's image.
     """
     routed = variant.announce != "layer2"
-    async with await _lab(variant, api_in_client=api_in_client, released_image=install_chart is None) as lab:
+    async with await _prepare_lab(
+        variant, api_in_client=api_in_client, released_image=install_chart is None
+    ) as lab:
         if variant.layout:
             await layouts.arrange(lab, variant.layout)
         way = None
@@ -462,7 +468,7 @@ async def running_site(
         yield site
 
 
-async def _lab(variant: Variant, *, api_in_client: bool, released_image: bool) -> Lab:
+async def _prepare_lab(variant: Variant, *, api_in_client: bool, released_image: bool) -> Lab:
     settings = LabSettings(
         kubernetes="real",
         proxy_mode=variant.proxy_mode,

@@ -267,7 +267,7 @@ class _Answer(NamedTuple):
     send_s: float
 
 
-async def _client(
+async def _run_client(
     site: Site, script: str, service: str, port: int, count: int, *options: str, trial: bool = False
 ) -> str:
     first = site.first_port(trial=trial)
@@ -280,11 +280,13 @@ async def _client(
     return output
 
 
-async def _census(
+async def _take_census(
     site: Site, service: str, count: int, *options: str, trial: bool = False
 ) -> tuple[list[_Answer], list[str]]:
     """The answers, and why the other connections got none."""
-    output = await _client(site, census.__file__, service, backend.LINE_PORT, count, *options, trial=trial)
+    output = await _run_client(
+        site, census.__file__, service, backend.LINE_PORT, count, *options, trial=trial
+    )
     rows = msgspec.json.decode(output, type=list[_Answer])
     return [row for row in rows if row.pod], [row.peer for row in rows if not row.pod]
 
@@ -307,7 +309,7 @@ async def shares(
     trial: bool = False,
 ) -> Shares:
     """Take a census, and compare it with what spreading gives, or with what the owner alone does."""
-    answers, failed = await _census(site, service, count, *options, trial=trial)
+    answers, failed = await _take_census(site, service, count, *options, trial=trial)
     counts = Counter(one.pod if service == LOCAL else site.carrier(one.peer, one.pod) for one in answers)
     receivers = _receivers(site, service, spread=spread)
     expected = dict.fromkeys(receivers, count / len(receivers))
@@ -332,8 +334,8 @@ async def caught_up(site: Site) -> None:
                 break
 
 
-async def _more_clients(site: Site) -> list[str]:
-    """The census's option for source addresses whose replies pass a router with a small MTU.
+async def _add_clients(site: Site) -> list[str]:
+    """Route source addresses whose replies pass a router with a small MTU, and return the census's option for them.
 
     They were not used lately, because a Pod remembers each address's path MTU, and kube-proxy its Pod.
     """
@@ -356,7 +358,8 @@ async def small_mtu(site: Site) -> Shares:
 
     For layer 2. Raises ChaosError if it sends none.
     """
-    options = ["--size=4000", *await _more_clients(site)]
+    sources = await _add_clients(site)
+    options = ["--size=4000", *sources]
     before = await _too_big(site)
     found = await shares(site, LOCAL, what=f"answers over an MTU of {SMALL_MTU}", options=options)
     if await _too_big(site) == before:
@@ -366,7 +369,8 @@ async def small_mtu(site: Site) -> Shares:
 
 async def affinity(site: Site, service: str) -> Affinity:
     """Ten connections from each of many clients. For layer 2."""
-    answers, failed = await _census(site, service, 10 * _CLIENTS, *await _more_clients(site))
+    sources = await _add_clients(site)
+    answers, failed = await _take_census(site, service, 10 * _CLIENTS, *sources)
     reached = Counter(source for source, _ in {(one.source, one.pod) for one in answers})
     nodes = {site.carrier(one.peer, one.pod) for one in answers}
     return Affinity(
@@ -378,7 +382,9 @@ async def affinity_applies(site: Site) -> None:
     """Wait until clients stay with their Pods. If they never do, the case's figures will show it."""
     deadline = time.monotonic() + _CATCH_UP_S
     while time.monotonic() < deadline:
-        if not any([(await affinity(site, service)).split for service in (LOCAL, CLUSTER)]):
+        local = await affinity(site, LOCAL)
+        cluster = await affinity(site, CLUSTER)
+        if not local.split and not cluster.split:
             return
 
 
@@ -399,13 +405,13 @@ async def _limited_links(site: Site) -> AsyncIterator[None]:
 async def throughput(site: Site, service: str) -> Throughput:
     """Many downloads at once, over limited links."""
     async with _limited_links(site):
-        rate = await _client(site, downloads.__file__, service, backend.BULK_PORT, _DOWNLOADS)
+        rate = await _run_client(site, downloads.__file__, service, backend.BULK_PORT, _DOWNLOADS)
     return Throughput(service, site.spread, LINK_MBIT_S, float(rate))
 
 
 async def packet_cost(site: Site) -> PacketCost:
     """Time single packets of open connections. Raises ChaosError if one fails, or none reaches the owner's Pod."""
-    answers, failed = await _census(site, LOCAL, 200, "--exchanges=25")
+    answers, failed = await _take_census(site, LOCAL, 200, "--exchanges=25")
     own = [1e6 * one.send_s for one in answers if site.node_of(one.pod) == site.owner]
     others = [1e6 * one.send_s for one in answers if site.node_of(one.pod) != site.owner]
     if failed or not own:

@@ -34,7 +34,7 @@ def _others(stage: Stage, node: str) -> list[str]:
     return [name for name in stage.nodes if name != node]
 
 
-async def _addresses(stage: Stage, node: str, action: str) -> None:
+async def _change_addresses(stage: Stage, node: str, action: str) -> None:
     """Add or delete every VIP on the other nodes' loopback. With arp_ignore=0, their kernels answer ARP."""
     for name in _others(stage, node):
         await run(stage.lab, name, ["sysctl", "-qw", "net.ipv4.conf.all.arp_ignore=0"])
@@ -47,12 +47,12 @@ async def _beside_kernels(stage: Stage, node: str) -> float:
 
     This is not done in `before`, because the client must first learn the owner's MAC.
     """
-    await _addresses(stage, node, "add")
+    await _change_addresses(stage, node, "add")
     return await power_off_and_alarm(stage, node, {stage.lab.node_mac(name) for name in _others(stage, node)})
 
 
 async def _clear_loopback(stage: Stage, node: str) -> None:
-    await _addresses(stage, node, "del")
+    await _change_addresses(stage, node, "del")
     await power_on_and_renew(stage, node)
 
 

@@ -30,7 +30,7 @@ _PACED_BATCH = 2
 """The same at `_PACE`. With so few, and with announcements that have to wait, a wrong order cannot go unnoticed."""
 
 
-async def _asked_for_all(stage: Stage, node: str) -> float:
+async def _cut_and_ask_for_all(stage: Stage, node: str) -> float:
     """Cut the power, and check after `_BACK_S` that exactly one node answers for each address.
 
     The observer watches only a few addresses, and an announcement does not prove that its sender answers.
@@ -53,7 +53,7 @@ async def _asked_for_all(stage: Stage, node: str) -> float:
     return fault
 
 
-async def _until_removed(stage: Stage, node: str) -> float:
+async def _cut_and_await_removal(stage: Stage, node: str) -> float:
     """Cut the power, and wait until the cluster removes the node's endpoints. Its Lease is then 40 s old."""
     fault = await power_off(stage, node)
 
@@ -133,7 +133,7 @@ SCENARIOS = (
         OFF,
         name="power-off-200",
         summary="the owner of 200 addresses loses power",
-        fault=_asked_for_all,
+        fault=_cut_and_ask_for_all,
         services=200,
         one_owner=True,
         look=partial(turns, batch=_BATCH),
@@ -147,7 +147,7 @@ SCENARIOS = (
             "each heir has more to say in a second than that"
         ),
         speaker_flags=(f"--gratuitous-rate={_PACE}",),
-        fault=_asked_for_all,
+        fault=_cut_and_ask_for_all,
         services=200,
         one_owner=True,
         look=partial(turns, batch=_PACED_BATCH),
@@ -176,7 +176,7 @@ SCENARIOS = (
         OFF,
         name="power-off-backend",
         summary="the owner loses power with a backend on it, whose endpoint is removed once its Lease is 40 s old",
-        fault=_until_removed,
+        fault=_cut_and_await_removal,
         keeps_backends=True,
         flows=50,
         # The cluster marks a node as not ready when its Lease is 40 s old, and checks every few seconds.

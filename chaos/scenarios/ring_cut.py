@@ -56,7 +56,7 @@ def _long(*, everywhere: bool) -> Fault:
             await block(stage, name)
         await _wait_until(began + 0.05 * scene.lasts_s)
         await _until_held(stage, node, began)
-        address = await _new_service(stage)
+        address = await _add_service(stage)
         await _wait_until(began + 0.5 * scene.lasts_s)
         other = scene.rng.choice([name for name in stage.nodes if name not in (node, off)])
         left = await stage.lab.kill(other, "speaker", signal.SIGTERM)
@@ -70,7 +70,7 @@ def _long(*, everywhere: bool) -> Fault:
         scene.facts["announcers_of_the_new"] = announcers_until_hit(
             seen, address, macs, since=began, until=time.monotonic()
         )
-        _look_at_covered(stage, seen, off, at)
+        _record_covered(stage, seen, off, at)
         for name in cut:
             if name != off:
                 await unblock(stage, name)
@@ -116,7 +116,7 @@ async def _until_held(stage: Stage, node: str, began: float) -> None:
     scene.require(reason in said, f"explain on {heir} does not say held: {said}")
 
 
-async def _new_service(stage: Stage) -> str:
+async def _add_service(stage: Stage) -> str:
     """Create a Service during the cut, wait until its address is announced, and return that address."""
     await stage.lab.apply([stage.echo_service(_ADDED)])
     address = (await stage.external_ips([_ADDED], 40))[_ADDED]
@@ -147,7 +147,7 @@ def announcers_until_hit(
     return len(recorder_figures.announcers(seen, vip, since=since, until=end))
 
 
-def _look_at_covered(stage: Stage, seen: recorder_figures.FrameRecord, off: str, at: float) -> None:
+def _record_covered(stage: Stage, seen: recorder_figures.FrameRecord, off: str, at: float) -> None:
     """Record as `covered_s` the time from the power cut until all addresses of `off` were announced again."""
     scene = stage.scene
     mac = stage.lab.node_mac(off)

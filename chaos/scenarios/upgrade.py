@@ -17,19 +17,19 @@ async def _use(stage: Stage, manifest: str) -> None:
     await speakers_rolled(stage)
 
 
-async def _release(commit: str, stage: Stage, _node: str) -> None:
+async def _use_release(commit: str, stage: Stage, _node: str) -> None:
     await _use(stage, released.manifest(commit))
 
 
-async def _today(stage: Stage, _node: str) -> None:
+async def _use_today(stage: Stage, _node: str) -> None:
     await _use(stage, install.vipring())
 
 
 async def _there_and_back(commit: str, stage: Stage, node: str) -> float:
     started = time.monotonic()
-    await _today(stage, node)
+    await _use_today(stage, node)
     stage.scene.facts["upgraded_s"] = time.monotonic() - started
-    await _release(commit, stage, node)
+    await _use_release(commit, stage, node)
     stage.scene.facts["rolled_s"] = time.monotonic() - started
     return started
 
@@ -41,9 +41,9 @@ def _from(commit: str, name: str, *, only_ipv4: str = "") -> Scenario:
             f"an upgrade from {released.VERSIONS[commit]}, "
             "and its rollback: speakers of both versions share the ring"
         ),
-        before=partial(_release, commit),
+        before=partial(_use_release, commit),
         fault=partial(_there_and_back, commit),
-        after=_today,
+        after=_use_today,
         detected_by=frozenset({"memberLeft", "memberDead"}),
         images=partial(released.images, commit),
         only_ipv4=only_ipv4,

@@ -244,7 +244,7 @@ class Checker:
         return len(self._reported)
 
     async def look(self) -> View:
-        """Ask the API server and all speakers. Raises ClusterError or ChaosError."""
+        """Ask the API server and all speakers, and remember the addresses in use. Raises ClusterError or ChaosError."""
         services, _ = await self._site.lab.api.list("/api/v1/services", Service)
         found = {
             each.metadata.key: [one.ip for one in each.status.load_balancer.ingress]

@@ -86,7 +86,7 @@ class Player:
                 self._view = await self._checker.look()
                 violations += self._renumbered(before, self._view)
                 site.renumbered.clear()
-                kept, broken = await self._planned_move(planned, self._view)
+                kept, broken = await self._play_move(planned, self._view)
                 violations += broken
         except (ClusterError, ChaosError, LabError) as error:
             violations.append(f"unreadable: {error}")
@@ -149,7 +149,8 @@ class Player:
         # Kubernetes deletes the Pods of a Node that was gone for long.
         running = {pod["metadata"]["name"] for pod in (await site.request("GET", "/api/v1/pods"))["items"]}
         for name in site.backends.keys() - running:
-            await site.add_backend(site.backends.pop(name))
+            lost = site.backends.pop(name)
+            await site.add_backend(lost)
         return skipped, failed
 
     def _renumbered(self, before: View, after: View) -> list[str]:
@@ -171,11 +172,12 @@ class Player:
             if answered == alive or time.monotonic() > deadline:
                 return answered
 
-    async def _planned_move(self, planned: Round, view: View) -> tuple[int, list[str]]:
+    async def _play_move(self, planned: Round, view: View) -> tuple[int, list[str]]:
         """Every working connection must survive it, however it began. Returns their number, and the violations."""
         site = self._site
         node = planned.moved_node
-        working = await self._answered(await self._hold(self._targets(view)), _ANSWER_S)
+        held = await self._hold(self._targets(view))
+        working = await self._answered(held, _ANSWER_S)
         written = await rules.read(site, node)
 
         async def addresses_leave(_: Site, now: View) -> AsyncIterator[str]:

@@ -209,7 +209,7 @@ async def _while_called_dead(
     others = [other for other in site.lab.nodes if other != node]
     since = time.monotonic()
 
-    async def long_enough() -> bool:
+    async def take_turn() -> bool:
         nonlocal since
         if each_turn is not None:
             await each_turn()
@@ -217,7 +217,7 @@ async def _while_called_dead(
             since = time.monotonic()
         return time.monotonic() > since + CLEAN_S
 
-    await until(f"the ring does not call {node} dead", long_enough, WITHIN_S)
+    await until(f"the ring does not call {node} dead", take_turn, WITHIN_S)
 
 
 async def _signal_speaker(site: Site, node: str, number: signal.Signals) -> None:

@@ -121,7 +121,7 @@ class Clients:
         self._requests: dict[tuple[str, float], Request] = {}
 
     def requests(self) -> list[Request]:
-        """All that have ended or failed. Raises ChaosError if a client has failed."""
+        """All that have ended or failed. Lines are read once and cached. Raises ChaosError if a client has failed."""
         for path, process in self._processes.items():
             if process.returncode is not None:
                 raise ChaosError(f"a client has ended with {process.returncode}")

@@ -51,11 +51,11 @@ async def fill(site: Site, node: str) -> None:
         }
         await lab.api.patch(f"/api/v1/namespaces/default/pods/{name}/status", {"status": status}, msgspec.Raw)
 
-    async def published() -> bool:
+    async def renew_and_check() -> bool:
         await renew_lease(site, node)
         return len(await site.stage.ready_nodes()) == before + len(addresses) * len(lab.nodes)
 
-    await until(f"the Pods on {node} do not become endpoints", published, WITHIN_S)
+    await until(f"the Pods on {node} do not become endpoints", renew_and_check, WITHIN_S)
 
 
 async def renew_lease(site: Site, node: str) -> None:

@@ -44,7 +44,7 @@ async def worst_death(site: Site, *, traefik_flags: tuple[str, ...] = ()) -> Res
     await _prepare(site, traefik_flags)
     rows = (await forecasts.take(site.lab.kubeconfig, OWNER)).by_name()
     await steering.steer(site, OWNER)
-    result = await _death(site, OWNER, steered=True)
+    result = await _play_death(site, OWNER, steered=True)
     classes = {name: rows[objects.host(name)].today.outage for name in SITES}
     return msgspec.structs.replace(result, times=result.times | forecasts.compared(classes, result.outages))
 
@@ -54,7 +54,7 @@ async def random_death(site: Site) -> Result:
     await _prepare(site, ())
     node = site.rng.choice(site.lab.nodes)
     print(f"  VIPRING_SEED={site.seed} has chosen {node}", flush=True)
-    result = await _death(site, node, steered=False)
+    result = await _play_death(site, node, steered=False)
     return msgspec.structs.replace(result, note=f"{result.note} (seed {site.seed})")
 
 
@@ -63,7 +63,7 @@ async def death_with_clients(site: Site) -> Result:
     await _prepare(site, ())
     await steering.steer(site, OWNER)
     async with _through(site, OWNER, _KEPT_PORTS[0]) as client:
-        result = await _death(site, OWNER, steered=True)
+        result = await _play_death(site, OWNER, steered=True)
 
         async def all_ended() -> bool:
             ended = len(client.record().connections)
@@ -88,7 +88,8 @@ async def pause(site: Site, *, seconds: float) -> Result:
         acts.recorded(site) as changes,
     ):
         site.ring_is_fresh = False
-        print(f"  {OWNER} was paused at {acts.wall_clock(await site.lab.pause(OWNER, seconds))}", flush=True)
+        paused_at = await site.lab.pause(OWNER, seconds)
+        print(f"  {OWNER} was paused at {acts.wall_clock(paused_at)}", flush=True)
         await anyio.sleep(_AFTER_PAUSE_S)
         await site.settled()
         broken = list(holding.ends())
@@ -144,7 +145,7 @@ async def _prepare(site: Site, traefik_flags: tuple[str, ...]) -> None:
     await site.settled()
 
 
-async def _death(site: Site, node: str, *, steered: bool) -> Result:
+async def _play_death(site: Site, node: str, *, steered: bool) -> Result:
     lab = site.lab
     survivors = [other for other in lab.nodes if other != node]
     doomed = await _pods_on(site, node)

@@ -211,7 +211,10 @@ class Site:
         return str(found["spec"]["clusterIP"])
 
     async def settled(self) -> None:
-        """Wait until every node serves the website, and the reporters have had PROBING_S without an obstacle."""
+        """Boot the node that is off, if any.
+
+        Then wait until every node serves the website, and the reporters have had PROBING_S without an obstacle.
+        """
         await self.boot()
         await self.stage.ring_is(self.lab.nodes, WITHIN_S)
         problem = ""

@@ -38,13 +38,13 @@ async def fetch(lab: Lab, host: str, url: str, *options: str) -> str:
     return await output(lab, host, "curl", "-sSf", "--max-time", "30", "--noproxy", "*", url, *options)
 
 
-async def _etcd(lab: Lab, node: str, call: str, body: Mapping[str, str]) -> Any:
+async def _call_etcd(lab: Lab, node: str, call: str, body: Mapping[str, str]) -> Any:
     return json.loads(await fetch(lab, node, f"{ETCD_URL}/v3/maintenance/{call}", "--data", json.dumps(body)))
 
 
 async def _etcd_members(lab: Lab) -> tuple[str, dict[str, str]]:
     """The leader's node, and the member ID of each node."""
-    found = {node: await _etcd(lab, node, "status", {}) for node in lab.nodes}
+    found = {node: await _call_etcd(lab, node, "status", {}) for node in lab.nodes}
     ids = {node: one["header"]["member_id"] for node, one in found.items()}
     leaders = [node for node in ids if all(one.get("leader") == ids[node] for one in found.values())]
     return "".join(leaders), ids
@@ -58,13 +58,13 @@ async def etcd_leader(lab: Lab) -> str:
 async def move_etcd_leader(lab: Lab, node: str) -> None:
     """Make this node's etcd the leader."""
 
-    async def moved() -> bool:
+    async def try_to_move() -> bool:
         leader, ids = await _etcd_members(lab)
         if leader not in {"", node}:
-            await _etcd(lab, leader, "transfer-leadership", {"targetID": ids[node]})
+            await _call_etcd(lab, leader, "transfer-leadership", {"targetID": ids[node]})
         return leader == node
 
-    await until(f"etcd on {node} does not lead", moved, WITHIN_S)
+    await until(f"etcd on {node} does not lead", try_to_move, WITHIN_S)
 
 
 async def _other_traefiks(site: Site, node: str) -> dict[str, str]:
@@ -95,7 +95,7 @@ async def lead_traefiks_to(site: Site, node: str) -> None:
     lab = site.lab
     sources = await _other_traefiks(site, node)
 
-    async def led() -> bool:
+    async def try_to_lead() -> bool:
         for other in set(lab.nodes) - {node}:
             for source in sources:
                 await output(lab, other, "ss", "--kill", "-Htn", *_sockets(source))
@@ -109,7 +109,7 @@ async def lead_traefiks_to(site: Site, node: str) -> None:
         )
         chain = f"chain before {{ type nat hook prerouting priority dstnat - 10; {rule}; }}"
         await output(lab, other, "nft", f"table {_TABLE} {{ {chain}; }}")
-    await until(f"Traefik does not connect to the API server on {node}", led, WITHIN_S)
+    await until(f"Traefik does not connect to the API server on {node}", try_to_lead, WITHIN_S)
     for other in set(sources.values()):
         await output(lab, other, "nft", f"delete table {_TABLE}")
 

@@ -39,7 +39,8 @@ async def pause(site: Site, *, seconds: float) -> Result:
     await steering.move_etcd_leader(site.lab, OWNER)
     async with _sessions(site) as running, acts.recorded(site) as changes:
         site.ring_is_fresh = False
-        counts = await _until_recovered(running, await site.lab.pause(NODE, seconds))
+        paused_at = await site.lab.pause(NODE, seconds)
+        counts = await _until_recovered(running, paused_at)
     return Result(counts=counts | acts.mark_counts(changes, NODE, len(site.layout.marked_apps)))
 
 

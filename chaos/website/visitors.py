@@ -138,7 +138,8 @@ async def power_cut(site: Site) -> Visit:
 async def pause(site: Site, seconds: float) -> Visit:
     """The owner pauses. Its speakers should be fresh, because a ring is more patient after a wrong verdict."""
     async with _visiting(site) as running:
-        return await _until_recovered(running, await site.lab.pause(OWNER, seconds))
+        paused_at = await site.lab.pause(OWNER, seconds)
+        return await _until_recovered(running, paused_at)
 
 
 @contextlib.asynccontextmanager

@@ -106,7 +106,11 @@ class ClientTls:
     def _make_context(self) -> ssl.SSLContext:
         context = self._bare()
         anchors = certificates(self._ca.data) if self._ca.data is not None else []
-        usable = [anchor for anchor in anchors if _loaded(context, anchor)]
+        usable = []
+        for anchor in anchors:
+            trusted = _try_to_trust(context, anchor)
+            if trusted:
+                usable.append(anchor)
         if self._ca.given:
             if not usable:
                 raise CredentialsError(
@@ -187,7 +191,7 @@ def certificates(pem: bytes) -> list[bytes]:
     return found
 
 
-def _loaded(context: ssl.SSLContext, certificate: bytes) -> bool:
+def _try_to_trust(context: ssl.SSLContext, certificate: bytes) -> bool:
     try:
         context.load_verify_locations(cadata=certificate)
     except (ssl.SSLError, ValueError):

@@ -116,7 +116,7 @@ def parse_config(text: str) -> Config:
     for index, raw in enumerate(file.address_pools or ()):
         path = f"address-pools[{index}]"
         try:
-            pool = _pool(raw, path, communities, prefixes)
+            pool = _read_pool(raw, path, communities, prefixes)
         except ConfigError as error:
             raise ConfigError(f"parsing address pool #{index + 1}: {error}") from None
         if pool.name in names:
@@ -137,7 +137,7 @@ def parse_config(text: str) -> Config:
     )
 
 
-def _pool(raw: RawPool, path: str, communities: dict[str, int], prefixes: list[Prefix]) -> Pool:
+def _read_pool(raw: RawPool, path: str, communities: dict[str, int], prefixes: list[Prefix]) -> Pool:
     """Validate one entry of address-pools and return its Pool. Appends the pool's networks to `prefixes`."""
     if not raw.name:
         raise ConfigError(f"{path}.name: missing pool name: must be a non-empty text")

@@ -48,7 +48,8 @@ def settle(spec: Obj, old: Obj | None, served: Sequence[str]) -> list[Cause]:
         return causes
     if old is not None:
         causes = _shrink(spec, old)
-    causes += _too_many(spec) + _infer(spec, served)
+    causes += _too_many(spec)
+    causes += _fill_families(spec, served)
     if not causes and not by_hand:
         causes = _not_served(spec, served)
     if not causes:
@@ -129,8 +130,8 @@ def _too_many(spec: Obj) -> list[Cause]:
     ]
 
 
-def _infer(spec: Obj, served: Sequence[str]) -> list[Cause]:
-    """Families that only the addresses tell."""
+def _fill_families(spec: Obj, served: Sequence[str]) -> list[Cause]:
+    """Add the families that only the addresses tell. Returns what is wrong with them."""
     addresses = spec.get("clusterIPs") or []
     families = list(spec.get("ipFamilies") or [])
     causes: list[Cause] = []

@@ -120,7 +120,8 @@ def delete_namespace(store: Store, kind: Kind, record: Record) -> Record:
         for key in store.revisions.keys(inner.resource, name):
             if store.revisions.get(inner.resource, key) is not None:
                 store.delete(inner, *key)
-    return _finish_namespace(store, name) or record
+    removed = _finish_namespace(store, name)
+    return removed or record
 
 
 def _finish_namespace(store: Store, name: str) -> Record | None:

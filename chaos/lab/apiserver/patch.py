@@ -122,7 +122,8 @@ def _apply_operation(document: _Document, operation: Obj) -> None:
         case "remove":
             document.remove(op, path)
         case "move":
-            document.add(op, path, document.remove(op, operation.get("from")))
+            moved = document.remove(op, operation.get("from"))
+            document.add(op, path, moved)
         case "copy":
             document.add(op, path, copy.deepcopy(document.get(op, operation.get("from"))))
         case "test":

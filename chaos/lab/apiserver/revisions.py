@@ -78,7 +78,8 @@ class Revisions:
         self._history = history
         self._shelves: dict[str, _Shelf] = {}
 
-    def _shelf(self, resource: str) -> _Shelf:
+    def _ensure_shelf(self, resource: str) -> _Shelf:
+        """Return a resource's shelf, and add an empty one if it has none. Reads do that too, so `forget` covers it."""
         shelf = self._shelves.get(resource)
         if shelf is None:
             shelf = _Shelf(floor=self._first)
@@ -87,11 +88,11 @@ class Revisions:
 
     def get(self, resource: str, key: Key) -> Record | None:
         """The present version of an object."""
-        return self._shelf(resource).records.get(key)
+        return self._ensure_shelf(resource).records.get(key)
 
     def put(self, resource: str, obj: Obj) -> Record:
         """Store a version of an object under the next revision. `obj` becomes the store's."""
-        shelf = self._shelf(resource)
+        shelf = self._ensure_shelf(resource)
         self.revision += 1
         obj["metadata"]["resourceVersion"] = str(self.revision)
         record = encode(obj)
@@ -104,7 +105,7 @@ class Revisions:
 
     def remove(self, resource: str, key: Key) -> Record:
         """Take an object away; the returned last version carries the revision of the removal."""
-        shelf = self._shelf(resource)
+        shelf = self._ensure_shelf(resource)
         previous = shelf.records.pop(key)
         del shelf.keys[bisect_left(shelf.keys, key)]
         self.revision += 1
@@ -133,7 +134,7 @@ class Revisions:
 
     def keys(self, resource: str, namespace: str | None = None) -> list[Key]:
         """Present keys in order, of one namespace or of all."""
-        keys = self._shelf(resource).keys
+        keys = self._ensure_shelf(resource).keys
         if namespace is None:
             return list(keys)
         return keys[bisect_left(keys, (namespace, "")) : bisect_left(keys, (namespace + "\0", ""))]
@@ -143,7 +144,7 @@ class Revisions:
 
         Raises StatusError 410 when the history does not reach back that far.
         """
-        shelf = self._shelf(resource)
+        shelf = self._ensure_shelf(resource)
         if at is None or at >= self.revision:
             return [shelf.records[key] for key in self.keys(resource, namespace)]
         then: dict[Key, Record] = dict(shelf.records)
@@ -156,13 +157,13 @@ class Revisions:
 
     def events_after(self, resource: str, revision: int) -> list[Event]:
         """What happened after a revision. Raises StatusError 410 for one before the history."""
-        shelf = self._shelf(resource)
+        shelf = self._ensure_shelf(resource)
         if revision < shelf.floor:
             raise expired(f"too old resource version: {revision} ({shelf.floor})")
         return shelf.log[bisect_right(shelf.log, revision, key=lambda event: event.revision) :]
 
     def subscribe(self, resource: str, listener: Callable[[], None]) -> Callable[[], None]:
         """Call `listener` after each change of a resource; returns what ends the subscription."""
-        listeners = self._shelf(resource).listeners
+        listeners = self._ensure_shelf(resource).listeners
         listeners.append(listener)
         return lambda: listeners.remove(listener)

@@ -121,7 +121,7 @@ class ApiServer:
             rbac=rbac,
         )
         self.admin_token = self.add_token(ADMIN)
-        self._first_objects()
+        self._create_first_objects()
         self._tasks = anyio.create_task_group()
         self._running: _Uvicorn | None = None
         self._ended = anyio.Event()
@@ -154,7 +154,7 @@ class ApiServer:
             server_url or self.base_url, self.ca_pem if self._tls else "", token or self.admin_token
         )
 
-    def _first_objects(self) -> None:
+    def _create_first_objects(self) -> None:
         kinds = self.store.kinds
         for name in _START_NAMESPACES:
             self.store.create(kinds.by_resource("namespaces"), "", {"metadata": {"name": name}})

@@ -77,7 +77,7 @@ class ServiceAllocator:
         Raises StatusError 422 for a taken address or port, or a family that is not served.
         """
         spec = service["spec"]
-        _defaults(spec)
+        _set_defaults(spec)
         if old is not None:
             _carry_over(spec, old["spec"])
         key = (service["metadata"].get("namespace", ""), service["metadata"]["name"])
@@ -153,7 +153,7 @@ def _ports_of(service: Obj) -> list[int]:
     return [*ports, spec["healthCheckNodePort"]] if spec.get("healthCheckNodePort") else ports
 
 
-def _defaults(spec: Obj) -> None:
+def _set_defaults(spec: Obj) -> None:
     spec.setdefault("type", "ClusterIP")
     spec.setdefault("sessionAffinity", "None")
     if spec["sessionAffinity"] == "ClientIP":

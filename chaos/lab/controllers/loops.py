@@ -98,7 +98,7 @@ class Controllers:
                 await anyio.sleep(_SETTLE_S)
                 self._changed = anyio.Event()
                 self._served.set()
-                if not await self._guarded("look", self._look):
+                if not await self._attempt("look", self._look):
                     self._changed.set()
                     await anyio.sleep(_RETRY_S)
 
@@ -112,32 +112,34 @@ class Controllers:
             await anyio.sleep(_SETTLE_S)
             self._served = anyio.Event()
             known = self._pods.synced and self._services.synced
-            if known and not await self._guarded("endpoints", self._endpoints):
+            if not known:
+                continue
+            if not await self._attempt("endpoints", self._write_endpoints):
                 self._served.set()
                 await anyio.sleep(_RETRY_S)
 
-    def _news(self) -> None:
+    def _wake(self) -> None:
         self._changed.set()
         self._served.set()
 
     def _on_any(self, _: Change[K]) -> None:
-        self._news()
+        self._wake()
 
     def _on_pod(self, change: Change[Pod]) -> None:
         if isinstance(change, Upserted | Deleted):
             self._view.seen(change.obj.metadata.key)
-        self._news()
+        self._wake()
 
     def _on_slice(self, change: Change[EndpointSlice]) -> None:
         if isinstance(change, Deleted):
             self._written.pop(_path_of("slices", change.obj.metadata), None)
-        self._news()
+        self._wake()
 
     def _on_lease(self, change: Change[Lease]) -> None:
         if isinstance(change, Upserted):
             self._lifecycle.renewed(change.obj.metadata.name, change.obj.spec.renew_time, time.monotonic())
 
-    async def _guarded(self, what: str, attempt: Callable[[], Awaitable[None]]) -> bool:
+    async def _attempt(self, what: str, attempt: Callable[[], Awaitable[None]]) -> bool:
         """False when the API refused or did not answer; the next look tries again."""
         try:
             await attempt()
@@ -157,9 +159,9 @@ class Controllers:
             await self._schedule(nodes)
             return
         for daemons in list(self._daemons.store.values()):
-            await self._daemon_set(daemons, nodes)
+            await self._reconcile_daemon_set(daemons, nodes)
         for deployment in list(self._deployments.store.values()):
-            await self._deployment(deployment)
+            await self._reconcile_deployment(deployment)
         await self._schedule(nodes)
         await self._collect(nodes)
 
@@ -167,7 +169,7 @@ class Controllers:
         pods = self._view.refresh(time.monotonic())
         return [pod for pod in pods if scheduling.owner_uid(pod) == meta.uid]
 
-    async def _daemon_set(self, daemons: DaemonSet, nodes: Sequence[Node]) -> None:
+    async def _reconcile_daemon_set(self, daemons: DaemonSet, nodes: Sequence[Node]) -> None:
         meta = daemons.metadata
         if meta.deletion_timestamp is None:
             owned = self._refresh_owned(meta)
@@ -176,9 +178,11 @@ class Controllers:
             await self._do(work, "DaemonSet", meta, daemons.spec.template, labels)
         owned = self._refresh_owned(meta)
         status = workloads.daemon_status(daemons, nodes, owned)
-        await self._status(f"/apis/apps/v1/namespaces/{meta.namespace}/daemonsets/{meta.name}", meta, status)
+        await self._write_status(
+            f"/apis/apps/v1/namespaces/{meta.namespace}/daemonsets/{meta.name}", meta, status
+        )
 
-    async def _deployment(self, deployment: Deployment) -> None:
+    async def _reconcile_deployment(self, deployment: Deployment) -> None:
         meta = deployment.metadata
         if meta.deletion_timestamp is None:
             owned = self._refresh_owned(meta)
@@ -191,7 +195,7 @@ class Controllers:
         condition = {"type": "Available", "status": "True" if enough else "False"}
         condition["reason"] = "MinimumReplicasAvailable" if enough else "MinimumReplicasUnavailable"
         path = f"/apis/apps/v1/namespaces/{meta.namespace}/deployments/{meta.name}"
-        await self._status(path, meta, {**status, "conditions": [condition]})
+        await self._write_status(path, meta, {**status, "conditions": [condition]})
 
     async def _do(
         self,
@@ -243,7 +247,7 @@ class Controllers:
                 raise
         self._view.deleted(pod, time.monotonic())
 
-    async def _status(self, path: str, meta: ObjectMeta, status: Mapping[str, object]) -> None:
+    async def _write_status(self, path: str, meta: ObjectMeta, status: Mapping[str, object]) -> None:
         key = f"{path} {meta.uid}"
         if self._written.get(key) == status:
             return
@@ -274,7 +278,7 @@ class Controllers:
             if node is None:
                 text = f"0/{len(nodes)} nodes are available: "
                 text += ", ".join(f"{count} {reason}" for reason, count in sorted(reasons.items())) + "."
-                await self._unschedulable(path, pod, text)
+                await self._mark_unschedulable(path, pod, text)
                 continue
             target = {"apiVersion": "v1", "kind": "Node", "name": node}
             body = {
@@ -294,7 +298,7 @@ class Controllers:
                 who, "Normal", "Scheduled", f"Successfully assigned {pod.metadata.key} to {node}"
             )
 
-    async def _unschedulable(self, path: str, pod: Pod, text: str) -> None:
+    async def _mark_unschedulable(self, path: str, pod: Pod, text: str) -> None:
         key = f"{path} {pod.metadata.uid}"
         if self._written.get(key) == text:
             return
@@ -311,7 +315,7 @@ class Controllers:
 
     # -- endpoints ----------------------------------------------------------------------------------------
 
-    async def _endpoints(self) -> None:
+    async def _write_endpoints(self) -> None:
         pods = self._view.refresh(time.monotonic())
         by_namespace: dict[str, list[Pod]] = {}
         for pod in pods:
@@ -326,7 +330,7 @@ class Controllers:
         for service, pods_there in served:
             await self._put_endpoints(service, pods_there)
         if self._slices.synced:
-            await self._superfluous()
+            await self._remove_superfluous()
 
     async def _put_slices(self, service: Service, pods: Sequence[Pod]) -> None:
         namespace = service.metadata.namespace
@@ -358,12 +362,13 @@ class Controllers:
                     raise
         self._written[key] = body
 
-    async def _superfluous(self) -> None:
+    async def _remove_superfluous(self) -> None:
         """Remove Endpoints and EndpointSlices of ours that no Service has any more."""
         for service_key in [key for key in self._with_endpoints if key not in self._services.store]:
             namespace, name = service_key.split("/")
             await self._remove(f"/api/v1/namespaces/{namespace}/endpoints/{name}")
-            self._written.pop(self._with_endpoints.pop(service_key), None)
+            written_key = self._with_endpoints.pop(service_key)
+            self._written.pop(written_key, None)
         wanted: set[str] = set()
         pods = self._view.refresh(time.monotonic())
         for service in self._services.store.values():
@@ -402,7 +407,7 @@ class Controllers:
                     self._nodes.store.values(), pods, time.monotonic(), now_text()
                 )
                 for change in changes:
-                    await self._guarded("node lifecycle", partial(self._carry_out, change))
+                    await self._attempt("node lifecycle", partial(self._carry_out, change))
 
     async def _carry_out(self, change: NodeChange) -> None:
         for path, body in change.patches:

@@ -109,7 +109,8 @@ class ControlPlane:
 
     def start_server(self, *flags: str) -> None:
         """Start the API server again, with more flags, and wait until it is ready."""
-        self._server.enter_context(self.running("kube-apiserver", [*self._apiserver(), *flags]))
+        command = self._prepare_server()
+        self._server.enter_context(self.running("kube-apiserver", [*command, *flags]))
         self._wait_for("/readyz", "kube-apiserver")
         self._wait_for("/api/v1/namespaces/default/services/kubernetes", "kube-apiserver")
 
@@ -181,9 +182,9 @@ class ControlPlane:
         return str(answer.json()["status"]["token"])
 
     def kubeconfig_of(self, namespace: str, account: str) -> Path:
-        """A kubeconfig of a service account. As in a Pod, its token is in a file: ACCOUNT.token beside it."""
-        token = self._file(f"{account}.token", self.token_of(namespace, account))
-        return self._file(f"{account}.kubeconfig", kubeconfig_text(self.url, self.ca_pem, token))
+        """Write a kubeconfig of a service account. As in a Pod, its new token is in a file: ACCOUNT.token beside it."""
+        token = self._write_file(f"{account}.token", self.token_of(namespace, account))
+        return self._write_file(f"{account}.kubeconfig", kubeconfig_text(self.url, self.ca_pem, token))
 
     def client(self) -> httpx2.Client:
         """An administrator's."""
@@ -208,18 +209,21 @@ class ControlPlane:
                 time.sleep(0.1)  # between two looks
         raise DeadlineError(f"{name} is not ready after {_START_WITHIN_S:g} s: {self.output(name)[-600:]}")
 
-    def _file(self, name: str, text: str) -> Path:
+    def _write_file(self, name: str, text: str) -> Path:
         write_private(self.directory / name, text)
         return self.directory / name
 
     def _etcd(self) -> list[str]:
         return etcd_command("lab", self.directory / "etcd", self.etcd_url, {"lab": self._peer_url})
 
-    def _apiserver(self) -> list[str]:
+    def _prepare_server(self) -> list[str]:
+        """Write the audit policy, and return the API server's command."""
+        command = server_command(self.directory, self.etcd_url)
+        policy = self._write_file("audit.json", json.dumps(POLICY))
         return [
-            *server_command(self.directory, self.etcd_url),
+            *command,
             "--endpoint-reconciler-type=none",
-            f"--audit-policy-file={self._file('audit.json', json.dumps(POLICY))}",
+            f"--audit-policy-file={policy}",
             f"--audit-log-path={self.audit.path}",
             *self._server_flags,
         ]

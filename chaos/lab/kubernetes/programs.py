@@ -119,7 +119,9 @@ def tool(name: str) -> Path:
         CACHE.mkdir(parents=True, exist_ok=True)
         with (CACHE / f"{path.name}.lock").open("w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
-            if not path.exists() and not _install(wanted, path):
+            if path.exists():
+                return path
+            if not _install(wanted, path):
                 if wanted.source is None:
                     raise LabError(
                         f"{name} is missing: it needs micromamba, which installs {wanted.package} from conda-forge; "
@@ -129,8 +131,8 @@ def tool(name: str) -> Path:
     return path
 
 
-def _linked(name: str) -> Path:
-    """One of `TOOLS` under its plain name in `ON_PATH`. Raises LabError."""
+def _link(name: str) -> Path:
+    """Put one of `TOOLS` under its plain name in `ON_PATH`. Raises LabError."""
     path = tool(name)
     link = ON_PATH / TOOLS[name].program
     if link.resolve() != path.resolve():
@@ -208,7 +210,9 @@ def _build(name: str, source: Source, directory: Path) -> None:
 def _provide(arguments: list[str]) -> Iterable[Path]:
     match arguments:
         case ["tools"]:
-            return [*(tool(name) for name in TOOLS if name not in _ON_DEMAND), _linked("kubectl")]
+            paths = [tool(name) for name in TOOLS if name not in _ON_DEMAND]
+            link = _link("kubectl")
+            return [*paths, link]
         case ["nodes"]:
             return map(program, NODE_PROGRAMS)
         case ["release", version]:

@@ -83,7 +83,7 @@ def _tap() -> socket.socket:
     return found
 
 
-def _ready() -> None:
+def _say_ready() -> None:
     print("ready", flush=True)
 
 
@@ -91,7 +91,7 @@ def answer_all(interface: str) -> None:
     """Answer every question to everybody."""
     ports = [packet_socket(interface, wire) for wire in (ARP, NDP)]
     mac: bytes = ports[0].getsockname()[4]
-    _ready()
+    _say_ready()
     while True:
         for port in select.select(ports, [], [])[0]:
             frame, (_, _, packet_type, _, _) = port.recvfrom(2048)
@@ -106,7 +106,7 @@ def answer_from_cache(interface: str, ports: str, age_s: float) -> None:
     asked = [packet_socket(interface, wire) for wire in (ARP, NDP)]
     own_mac: bytes = asked[0].getsockname()[4]
     cache = Cache(age_s)
-    _ready()
+    _say_ready()
     while True:
         readable, _, _ = select.select([tap, *asked], [], [])
         # What left the switch before a question came is learned before that is treated.

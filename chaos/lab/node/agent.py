@@ -192,7 +192,7 @@ class Agent:
         if isinstance(change, Upserted) and not change.obj.ready and not self._saying:
             # The control plane gave this node up while it could not be heard.
             self._saying = True
-            self._tasks.start_soon(self._retried, "say that the node is ready", self._say_ready)
+            self._tasks.start_soon(self._retry, "say that the node is ready", self._say_ready)
 
     async def _register(self) -> None:
         plan = self._plan
@@ -211,8 +211,8 @@ class Agent:
             },
             "spec": {"podCIDR": networks[0], "podCIDRs": networks},
         }
-        await self._retried("register", lambda: self._create("/api/v1/nodes", node))
-        await self._retried("say that the node is ready", self._say_ready)
+        await self._retry("register", lambda: self._create("/api/v1/nodes", node))
+        await self._retry("say that the node is ready", self._say_ready)
 
     async def _create(self, path: str, body: object) -> None:
         try:
@@ -221,7 +221,7 @@ class Agent:
             if error.reason != "AlreadyExists":
                 raise
 
-    async def _retried(self, what: str, attempt: Callable[[], Awaitable[None]]) -> None:
+    async def _retry(self, what: str, attempt: Callable[[], Awaitable[None]]) -> None:
         while True:
             try:
                 return await attempt()
@@ -285,7 +285,7 @@ class Agent:
                 "renewTime": now_micro(),
             },
         }
-        await self._retried("create the lease", lambda: self._create(path, lease))
+        await self._retry("create the lease", lambda: self._create(path, lease))
         while True:
             renewal = {"spec": {"renewTime": now_micro()}}
             try:

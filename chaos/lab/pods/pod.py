@@ -121,7 +121,7 @@ class PodWorker:
         if pod.metadata.deletion_timestamp is not None and not self._stop.is_set():
             asked = pod.metadata.deletion_grace_period_seconds
             self._grace_s = float(asked if asked is not None else pod.spec.termination_grace_period_seconds)
-            self._event("Normal", "Killing", "Stopping the containers")
+            self._post_event("Normal", "Killing", "Stopping the containers")
             self._stop.set()
 
     def _ready_now(self) -> bool:
@@ -193,7 +193,9 @@ class PodWorker:
         return False
 
     def _wait_for_all(self, reason: str, message: str) -> None:
-        self._event("Warning", "FailedMount" if "found" in message else "FailedCreatePodSandBox", message)
+        self._post_event(
+            "Warning", "FailedMount" if "found" in message else "FailedCreatePodSandBox", message
+        )
         for record in self._records.values():
             record.state = waiting(reason, message)
         self._news.set()
@@ -203,7 +205,8 @@ class PodWorker:
         await self._fill_volumes()
         if not self.pod.spec.host_network and self._netns is None:
             uid = self.pod.metadata.uid
-            ways = self._host.ways(self._host.addresses.take(uid, self.pod.status.pod_ip))
+            taken = self._host.addresses.take(uid, self.pod.status.pod_ip)
+            ways = self._host.ways(taken)
             mtu = VXLAN_MTU if self._host.settings.pod_network == "vxlan" else MTU
             self._netns = await podnet.connect(uid, ways, mtu)
             self._ips = tuple(str(address) for address, _ in ways)
@@ -240,7 +243,7 @@ class PodWorker:
                 except (NotYet, LabError, ClusterError, OSError) as error:
                     reason = error.reason if isinstance(error, NotYet) else "RunContainerError"
                     self._set(record, waiting(reason, str(error)))
-                    self._event("Warning", "Failed", str(error))
+                    self._post_event("Warning", "Failed", str(error))
                     await self._sleep(pause)
                     pause = min(2 * pause, _LONGEST_RETRY_S)
                     continue
@@ -252,7 +255,7 @@ class PodWorker:
                 if wait_s > 0 and not self._stop.is_set():
                     text = f"back-off {wait_s:g}s restarting failed container={container.name}"
                     self._set(record, waiting("CrashLoopBackOff", text))
-                    self._event(
+                    self._post_event(
                         "Warning", "BackOff", f"Back-off restarting failed container {container.name}"
                     )
                 await self._sleep(max(wait_s, self._host.settings.restart_s))
@@ -269,9 +272,9 @@ class PodWorker:
         record.ready = record.started and container.readiness_probe is None
         record.container_id = f"lab://{self.pod.metadata.uid}/{container.name}/{record.restarts}"
         self._set(record, running(since))
-        self._event("Normal", "Started", f"Started container {container.name}")
+        self._post_event("Normal", "Started", f"Started container {container.name}")
         async with anyio.create_task_group() as tasks:
-            tasks.start_soon(self._probes, container, record, run)
+            tasks.start_soon(self._run_probes, container, record, run)
             code = await run.wait()
             tasks.cancel_scope.cancel()
         record.started = False
@@ -294,12 +297,14 @@ class PodWorker:
                 "it has vipring/vipring, vipring/echo, nginx, busybox, debian"
             )
             raise NotYet("ErrImagePull", text)
-        spec = self._spec(container, record, image, await fetch_sources(self._host.api, self.pod))
+        spec = self._prepare_run(container, record, image, await fetch_sources(self._host.api, self.pod))
         run = ContainerRun(spec)
         self._runs[container.name] = run
         return run
 
-    def _spec(self, container: Container, record: ContainerRecord, image: Image, sources: Sources) -> RunSpec:
+    def _prepare_run(
+        self, container: Container, record: ContainerRecord, image: Image, sources: Sources
+    ) -> RunSpec:
         variables = environment(
             self.pod,
             container,
@@ -316,7 +321,7 @@ class PodWorker:
         )
         tree = Tree(
             root=self._host.root,
-            mounts=self._mounts(container, image),
+            mounts=self._prepare_mounts(container, image),
             needed=[*needed_paths(), *image.needed] if image.root == Path("/") else image.needed,
             source=image.root,
             read_only=context.read_only_root_filesystem,
@@ -336,7 +341,7 @@ class PodWorker:
             confined=confined(self.pod, container),
         )
 
-    def _mounts(self, container: Container, image: Image) -> list[Mount]:
+    def _prepare_mounts(self, container: Container, image: Image) -> list[Mount]:
         root = self._host.work / "pods" / self.pod.metadata.uid
         mounts = [
             Mount(str(self._volumes.put_text(f"image{i}-{container.name}", files)), target, read_only=True)
@@ -390,21 +395,21 @@ class PodWorker:
 
     # -- probes -------------------------------------------------------------------------------------------
 
-    async def _probes(self, container: Container, record: ContainerRecord, run: ContainerRun) -> None:
+    async def _run_probes(self, container: Container, record: ContainerRecord, run: ContainerRun) -> None:
         """Each probe's initial delay counts from the container's start, so a startup probe adds nothing to it."""
         begun = anyio.current_time()
         if container.startup_probe is not None:
-            await self._startup(container, container.startup_probe, run)
+            await self._probe_startup(container, container.startup_probe, run)
             record.started = True
             record.ready = container.readiness_probe is None
             self._news.set()
         async with anyio.create_task_group() as tasks:
             if container.readiness_probe is not None:
-                tasks.start_soon(self._readiness, container, container.readiness_probe, record, begun)
+                tasks.start_soon(self._probe_readiness, container, container.readiness_probe, record, begun)
             if container.liveness_probe is not None:
-                tasks.start_soon(self._liveness, container, container.liveness_probe, run, begun)
+                tasks.start_soon(self._probe_liveness, container, container.liveness_probe, run, begun)
 
-    async def _startup(self, container: Container, probe: Probe, run: ContainerRun) -> None:
+    async def _probe_startup(self, container: Container, probe: Probe, run: ContainerRun) -> None:
         counter = probing.ProbeCounter(probe, healthy=False)
         failures = 0
         await anyio.sleep(probe.initial_delay_seconds)
@@ -417,7 +422,7 @@ class PodWorker:
             if not counter.healthy:
                 await anyio.sleep(probe.period_seconds)
 
-    async def _readiness(
+    async def _probe_readiness(
         self, container: Container, probe: Probe, record: ContainerRecord, begun: float
     ) -> None:
         counter = probing.ProbeCounter(probe, healthy=False)
@@ -425,27 +430,29 @@ class PodWorker:
         while True:
             wrong = await probing.ask(container, probe, self._ips[0])
             if wrong:
-                self._event("Warning", "Unhealthy", f"Readiness probe failed: {wrong}")
+                self._post_event("Warning", "Unhealthy", f"Readiness probe failed: {wrong}")
             if counter.book(not wrong):
                 record.ready = counter.healthy
                 self._news.set()
             # Until it is ready, ask often: nobody should wait a period for the first good answer.
             await anyio.sleep(probe.period_seconds if counter.healthy else min(1, probe.period_seconds))
 
-    async def _liveness(self, container: Container, probe: Probe, run: ContainerRun, begun: float) -> None:
+    async def _probe_liveness(
+        self, container: Container, probe: Probe, run: ContainerRun, begun: float
+    ) -> None:
         counter = probing.ProbeCounter(probe, healthy=True)
         await anyio.sleep_until(begun + probe.initial_delay_seconds)
         while True:
             wrong = await probing.ask(container, probe, self._ips[0])
             if wrong:
-                self._event("Warning", "Unhealthy", f"Liveness probe failed: {wrong}")
+                self._post_event("Warning", "Unhealthy", f"Liveness probe failed: {wrong}")
             if counter.book(not wrong):
                 await self._give_up(container, run, f"Liveness probe failed: {wrong}")
             await anyio.sleep(probe.period_seconds)
 
     async def _give_up(self, container: Container, run: ContainerRun, why: str) -> None:
         """End a run that fails its probes; this task is cancelled when it has ended."""
-        self._event("Normal", "Killing", f"Container {container.name} will be restarted: {why}")
+        self._post_event("Normal", "Killing", f"Container {container.name} will be restarted: {why}")
         run.signal(signal.SIGTERM)
         await anyio.sleep(self.pod.spec.termination_grace_period_seconds)
         run.signal(signal.SIGKILL)
@@ -453,7 +460,7 @@ class PodWorker:
 
     # -- what the API hears -------------------------------------------------------------------------------
 
-    def _event(self, kind: str, reason: str, message: str) -> None:
+    def _post_event(self, kind: str, reason: str, message: str) -> None:
         self._host.events.event(reference("Pod", self.pod.metadata), kind, reason, message)
 
     @property

@@ -53,7 +53,7 @@ def build(tree: Tree) -> None:
     targets = [follow(tree.source, mount.target) for mount in tree.mounts]
     opened = _to_open(tree.source, targets, tree.needed)
     _bind_children(root, tree.source, Path("/"), opened)
-    _own_trees(root)
+    _mount_own_trees(root)
     for path in tree.needed:
         if path.parts[1] in _OWN_TREES:
             _bind(path, root / path.relative_to("/"))
@@ -145,7 +145,7 @@ def _bind(source: Path, target: Path) -> None:
     kernel.mount(str(source), str(target), flags=kernel.MS_BIND | kernel.MS_REC)
 
 
-def _own_trees(root: Path) -> None:
+def _mount_own_trees(root: Path) -> None:
     """/run, /tmp, /dev and /sys of the container itself, and where /proc will be."""
     for name in _OWN_TREES:
         (root / name).mkdir()

@@ -261,15 +261,15 @@ class Frr(Router):
         for name, text in {**_ACCOUNTS, "empty.conf": "", "vtysh.conf": ""}.items():
             (self.directory / name).write_text(text, encoding="ascii")
         # Each finds the one before at its start: bgpd would not tell bfdd of its neighbours otherwise.
-        self._daemon("zebra")
+        self._start_daemon("zebra")
         await self._ready("zebra", "show zebra client summary")
-        self._daemon("bfdd")
+        self._start_daemon("bfdd")
         await self._ready("bfdd", "show zebra client summary", "\nbfd ")
-        self._daemon("bgpd", "--bgp_port", str(self.config.port))
+        self._start_daemon("bgpd", "--bgp_port", str(self.config.port))
         await self._ready("bgpd", "show zebra client summary", "\nbgp ")
         await self._type(commands(None, self.config))
 
-    def _daemon(self, name: str, *arguments: str) -> None:
+    def _start_daemon(self, name: str, *arguments: str) -> None:
         common = ["--config_file", "empty.conf", "--pid_file", f"{name}.pid", "--log", "stdout"]
         common += ["--socket", "zserv.api", "--vty_socket", ".", "--vty_port", "0"]
         mounts = ["unshare", "--mount", "sh", "-e", "-c", _MOUNTS, "sh"]
