@@ -47,7 +47,8 @@ def _choose_format(context: typer.Context, value: str | None) -> None:
     if value not in FORMATS:
         fail(f"--output: {quoted(value)} is not a format; allowed: {', '.join(FORMATS)}", 2)
     context.default_map = {"as_json": True}
-    context.call_on_close(partial(output_format.reset, output_format.set(value)))
+    token = output_format.set(value)
+    context.call_on_close(partial(output_format.reset, token))
 
 
 def _output_option() -> Any:

@@ -253,10 +253,11 @@ class SecureMetrics(Collector):
         """Run the TLS handshake on an accepted socket. asyncio closes the socket on failure or cancellation."""
         try:
             with scope:
+                context = certificates.refresh_context()
                 await asyncio.get_running_loop().connect_accepted_socket(
                     protocol,
                     connection,
-                    ssl=certificates.refresh_context(),
+                    ssl=context,
                     ssl_handshake_timeout=HANDSHAKE_S,
                     ssl_shutdown_timeout=HANDSHAKE_S,
                 )

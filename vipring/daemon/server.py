@@ -144,8 +144,10 @@ def application(pages: Pages) -> Starlette:
             name = f"status?{urlencode(params)}"
             cache.drop_expired()
             if (body := cache.cached(name)) is None:
-                prepare = pages.prepare_status
-                body = await cache.get(name, await prepare(params) if prepare else partial(build, params))
+                build_body: Build = partial(build, params)
+                if pages.prepare_status:
+                    build_body = await pages.prepare_status(params)
+                body = await cache.get(name, build_body)
             return _Page(body, media_type="application/json")
 
         routes.append(Route(STATUS, status))

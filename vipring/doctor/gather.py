@@ -75,9 +75,9 @@ class _Reader:
             Ref("Pod", here): lambda tree: tree["metadata"]["name"] in self._pods,
             Ref("Service"): lambda tree: at(tree, "spec").get("type") == "LoadBalancer",
         }
-        return {f"{ref.kind} objects": partial(self._list, ref, keep) for ref, keep in wanted.items()}
+        return {f"{ref.kind} objects": partial(self._add_objects, ref, keep) for ref, keep in wanted.items()}
 
-    async def _list(self, ref: Ref, keep: Callable[[Tree], bool]) -> None:
+    async def _add_objects(self, ref: Ref, keep: Callable[[Tree], bool]) -> None:
         self.objects += filter(keep, ref.typed(await listed(self._client, ref, Tree)))
 
     def log_reads(self) -> tuple[Reads, dict[str, str]]:

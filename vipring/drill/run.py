@@ -128,7 +128,7 @@ async def play(cluster: Cluster, aim: Target, how: DrillOptions, tell: Tell) -> 
         problem = None
         async with progress(client, tell):
             if how.by_hand:
-                await _pulled(cluster, aim, tell)
+                await _wait_for_power_cut(cluster, aim, tell)
             else:
                 problem = await _crashed(cluster, aim, value, tell)
             moved = time.monotonic()
@@ -185,11 +185,13 @@ async def _crashed(cluster: Cluster, aim: Target, value: str, tell: Tell) -> str
     async def ended() -> bool:
         return has_ended(pod, (await cluster.speakers()).get(aim.owner))
 
-    async def back() -> bool:
+    async def check_restart() -> bool:
         nonlocal held_back
         now = (await cluster.speakers()).get(aim.owner)
-        if now is not None and not held_back and (held_back := now.held_back(now.speaker_container)):
-            tell(f"Kubernetes waits before it starts that speaker again: {shown(held_back)}")
+        if now is not None and not held_back:
+            held_back = now.held_back(now.speaker_container)
+            if held_back:
+                tell(f"Kubernetes waits before it starts that speaker again: {shown(held_back)}")
         return now is not None and now.ready and await _announced(cluster, aim)
 
     name = pod.metadata.name
@@ -203,9 +205,9 @@ async def _crashed(cluster: Cluster, aim: Target, value: str, tell: Tell) -> str
             )
     finally:
         with anyio.CancelScope(shield=True):
-            await _tidied(cluster, pod, tell)
+            await _remove_annotation(cluster, pod, tell)
     tell(f"waiting until the speaker on {aim.owner} is ready again")
-    if await within(BACK_WITHIN_S, back):
+    if await within(BACK_WITHIN_S, check_restart):
         return None
     return (
         f"the speaker on {aim.owner} is not ready after {BACK_WITHIN_S:g} s, or nobody announces {aim.address}: see "
@@ -223,7 +225,7 @@ def has_ended(before: RunningPod, now: RunningPod | None) -> bool:
     return (now.metadata.name, now.restarts) != (before.metadata.name, before.restarts)
 
 
-async def _tidied(cluster: Cluster, pod: RunningPod, tell: Tell) -> None:
+async def _remove_annotation(cluster: Cluster, pod: RunningPod, tell: Tell) -> None:
     try:
         await cluster.annotate(pod.metadata.name, None)
     except DrillError as error:
@@ -233,7 +235,7 @@ async def _tidied(cluster: Cluster, pod: RunningPod, tell: Tell) -> None:
         )
 
 
-async def _pulled(cluster: Cluster, aim: Target, tell: Tell) -> None:
+async def _wait_for_power_cut(cluster: Cluster, aim: Target, tell: Tell) -> None:
     """Wait until the user has powered off the owner's node, and another node announces the address."""
     pods = await cluster.speakers()
     successors = [pods[name] for name in aim.successors if name in pods]

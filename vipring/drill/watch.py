@@ -61,7 +61,7 @@ async def baseline(client: Client, aim: Target) -> tuple[str, ...]:
     site = aim.drill_port.website
     began = time.monotonic()
     seconds = BASELINE_REQUESTS * client.answers.interval_s
-    if not await _steady(client, seconds, BASELINE_WITHIN_S):
+    if not await _wait_until_steady(client, seconds, BASELINE_WITHIN_S):
         what = f"{aim.address} port {aim.drill_port.port} ({site.url if site else aim.drill_port.protocol})"
         answers = client.snapshot()
         until = client.settled
@@ -90,7 +90,7 @@ async def recovery(client: Client, within_s: float, tell: Tell) -> bool:
     """Watch until no request fails any more; False if some still do after `within_s`."""
     seconds = steady_s(client.answers.interval_s)
     tell(f"watching until no request has failed for {seconds:.0f} s")
-    return await _steady(client, seconds, within_s)
+    return await _wait_until_steady(client, seconds, within_s)
 
 
 async def patience(
@@ -112,7 +112,7 @@ async def patience(
     return answers.waits(since, until)
 
 
-async def _steady(client: Client, seconds: float, within_s: float) -> bool:
+async def _wait_until_steady(client: Client, seconds: float, within_s: float) -> bool:
     """Wait for `seconds` without a failed request. Return False if no such period begins within `within_s`."""
     began = time.monotonic()
     while True:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable
-from itertools import count
 from statistics import median
 from typing import Final
 
@@ -119,11 +118,13 @@ class Collector:
         fanout = Fanout(client)
         known = {run.instance for runs in self._runs.values() for run in runs}
         asked = set(by_node) if len(by_node) <= OBSERVERS else self._observers()
-        finished = count(1)
+        finished = 0
 
         async def read(node: str) -> None:
+            nonlocal finished
             await self._read(fanout, by_node[node], node in asked)
-            progress(f"reading the speakers' journals: {next(finished)} of {len(by_node)}")
+            finished += 1
+            progress(f"reading the speakers' journals: {finished} of {len(by_node)}")
 
         await side_by_side(read, by_node)
         await side_by_side(lambda node: self._read(fanout, by_node[node], True), self._observers() - asked)

@@ -50,7 +50,8 @@ def merge(journals: Journals, since: float) -> Timeline:
     lapsed = lapses(sources, members, missing, period.end)
     for address in sorted(recorded | lapsed, key=_order):
         known = recorded.get(address) or Evidence()
-        history = History(address, known, tenures(known, covered, gone, blind), gone, covered, blind)
+        owned = tenures(known, covered, gone, blind)
+        history = History(address, known, owned, gone, covered, blind)
         whole = combine(
             list(history.moves(period.end)), history.periods(period), lapsed.get(address, ()), period
         )

@@ -117,7 +117,7 @@ def tenures(
 
     `covered` has the times that each node's own journal covers, and `blind` those that no speaker observed. `gone` has
     each node's deaths and graceful leaves. If an owner wins the address back from a rival, its gratuitous ARP starts a
-    new period.
+    new period. The periods in `known.own` are reused, and changed in place.
     """
     contests = [each for each in _contests(known) if any(_repetitions(each))]
     ignored = {id(each) for contest in contests for each in _repetitions(contest)}

@@ -89,7 +89,8 @@ def read(path: Path, model: type[T]) -> T:
     left = MOST_MEMORY - len(data)
     for part in (memoryview(part) for part in parts.values() if not os.environ.get(LARGE)):
         for at in range(0, len(part), _CHUNK):
-            if (left := left - _memory(bytes(part[at : at + _CHUNK]))) < 0:
+            left -= _memory(bytes(part[at : at + _CHUNK]))
+            if left < 0:
                 raise BundleError(
                     f"{path}: too large: it would take more than 500 MB of memory; {LARGE}=1 allows that"
                 )

@@ -192,6 +192,7 @@ def migrate(
         # --keep-helm and --to cannot be scripted: kubectl has no command that transfers fields to another field
         # manager.
         scripted = dry_run and not (keep_helm or to)
+        run.record(move)
         run.show(move, with_steps=not scripted)
         if scripted:
             run.write(move, files, printed=not as_json)
@@ -299,9 +300,12 @@ class _Run(msgspec.Struct):
             )
         )
 
-    def show(self, move: Move, *, with_steps: bool) -> None:
+    def record(self, move: Move) -> None:
         steps = [StepDocument(step.title, done=False) for step in move.steps]
         self.document = MigrateDocument(move.found, move.notes, move.refusals, steps, None, move.helm_values)
+
+    def show(self, move: Move, *, with_steps: bool) -> None:
+        steps = move.steps
         lines = findings(move)
         if with_steps and not move.refusals:
             lines += [f"{number:3}. {step.title}" for number, step in enumerate(steps, 1)]

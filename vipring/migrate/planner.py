@@ -99,15 +99,8 @@ def forward(
     rbac = {ref: protected(tree) for ref, tree in rbac.items()}
     # A migration that was interrupted after replacing the controller resumes with the controller's image.
     image = image or (controller.image if controller.ours and not speaker.ours else None)
-    new_speaker, new_controller = (
-        converted(
-            Workload(protected(old.tree)),
-            Workload(shipped[Ref(old.ref.kind, _SHIPPED_IN, old.part)]),
-            image,
-            move.notes,
-        )
-        for old in (speaker, controller)
-    )
+    new_speaker = _convert_and_note(Workload(protected(speaker.tree)), shipped, image, move.notes)
+    new_controller = _convert_and_note(Workload(protected(controller.tree)), shipped, image, move.notes)
     move.rollouts = rollouts.of_migration(cluster, [new_controller, new_speaker], metallb.frr_daemons)
     if before is None:
         move.refusals += [f"{ref} is not MetalLB's, and vipring needs its name: rename it" for ref in taken]
@@ -207,6 +200,10 @@ def back(
     successor = release.applier(workloads(cluster, namespace)[0].tree) if to else ""
     draft.give_back([HandOver(ref, successor) for ref in to.objects] if to else [])
     return draft.move
+
+
+def _convert_and_note(old: Workload, shipped: Store, image: str | None, notes: list[str]) -> Workload:
+    return converted(old, Workload(shipped[Ref(old.ref.kind, _SHIPPED_IN, old.part)]), image, notes)
 
 
 def _hide_release(draft: Draft, metallb: MetalLB, *, note_if_absent: bool) -> None:

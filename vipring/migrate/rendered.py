@@ -94,7 +94,9 @@ class Rendered(NamedTuple):
                 del rest[ref]
             return trees
 
-        found = MetalLB(rest.pop(speaker.ref), rest.pop(controller.ref), generations=generations(cluster))
+        daemon_set = rest.pop(speaker.ref)
+        deployment = rest.pop(controller.ref)
+        found = MetalLB(daemon_set, deployment, generations=generations(cluster))
         found.status_protocols = status_protocols(cluster, speaker)
         found.rbac = take(*of_kind(rest, *ROLES, *BINDINGS))
         # Use the manifest's CRDs. If it has none, keep those that are in the cluster.

@@ -114,6 +114,7 @@ class Script:
             return ready
         items = self.baseline.of_node(node)
         proxy = f"{Ref('Pod', pods.namespace).path}/$pod:{wanted.port}/proxy/"
+        expected = self._store_text(_expected(items, self.baseline))
         check = _CHECK.format(
             tries=self.timeout_s,
             node=node,
@@ -122,7 +123,7 @@ class Script:
             ),
             pod=self._pods("get", pods, "-o", "jsonpath={.items[*].metadata.name}"),
             raw=f'{self._line("get", "--raw")} "{proxy}"',
-            expected=self._store_text(_expected(items, self.baseline)),
+            expected=expected,
             program=shlex.quote(_MISSING),
         )
         # Omit the wait for readiness if the migration tolerates that all of the node's BGP sessions are down, because

@@ -462,7 +462,7 @@ class Cluster:
             case Ready():
                 return await self._check_ready(action)
             case Established():
-                return await self._established(action)
+                return await self._refresh_missing_sessions(action)
         return ""
 
     async def _hand_over(self, ref: Ref, successor: str) -> None:
@@ -473,7 +473,8 @@ class Cluster:
             }
             await self._client.patch(ref.path, {"metadata": metadata}, msgspec.Raw)
 
-    async def _established(self, wanted: Established) -> str:
+    async def _refresh_missing_sessions(self, wanted: Established) -> str:
+        """If the node lacks a BGP session, describe it and have frr-k8s refresh its states. Else return ""."""
         path = Ref(frrk8s.SESSION_STATE, wanted.namespace).path
         label = f"{frrk8s.NODE_LABEL}={wanted.node}"
         states, _ = await self._client.list(path, Tree, label_selector=label)

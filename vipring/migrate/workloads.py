@@ -335,7 +335,8 @@ def _adjust_resources(new: Workload, shipped: Tree, messages: list[str]) -> None
         )
         limits["memory"] = needed
     if new.part == "speaker" and "cpu" in limits:
-        request = requests.setdefault("cpu", limits.pop("cpu"))
+        limit = limits.pop("cpu")
+        request = requests.setdefault("cpu", limit)
         messages.append(
             f"the CPU limit is left out, since a throttled speaker is taken for dead; the request stays {request}"
         )

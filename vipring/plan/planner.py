@@ -399,7 +399,7 @@ def _reconcile(core: Reconciler, objects: Objects, both: Configured) -> list[Ste
     core.take_config(both.reading.found)
     core.set_synced()
     steps: list[Step] = []
-    while batch := list(iter(core.step, None)):
+    while batch := _take_queued_steps(core):
         steps += batch
         # Simulate the Service status writes only after all queued steps, because the real controller keeps reconciling
         # while writes are in flight. A released address cannot be reused until its Service's write has completed.
@@ -409,6 +409,10 @@ def _reconcile(core: Reconciler, objects: Objects, both: Configured) -> list[Ste
                 core.written(step.service, step.outcome.ingress)
                 core.set_service(_annotated(_written(step.service, step.outcome), annotations))
     return steps
+
+
+def _take_queued_steps(core: Reconciler) -> list[Step]:
+    return list(iter(core.step, None))
 
 
 def _allocation(

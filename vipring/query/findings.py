@@ -48,14 +48,16 @@ def of_service(
         answered = {vip.address for vip in status.vips if vip.announcing}
         for address, owner in layer2.items():
             dead = all_asked and not status.ring.enabled and address not in answered
-            _by_layer2(found, address, owner, presumed_dead=dead)
+            _add_layer2_messages(found, address, owner, presumed_dead=dead)
         for address, known in bgp.items():
-            _by_bgp(found, address, known, heard, metallb_nodes(status), alone=address not in layer2)
+            _add_bgp_messages(
+                found, address, known, heard, metallb_nodes(status), alone=address not in layer2
+            )
         found.errors.extend(_unserved(diagnosis, status, [*layer2, *bgp]))
     return found
 
 
-def _by_layer2(found: Findings, address: str, known: Announcement, *, presumed_dead: bool) -> None:
+def _add_layer2_messages(found: Findings, address: str, known: Announcement, *, presumed_dead: bool) -> None:
     """Add a message to `found` unless the owner confirms that it announces a layer 2 address.
 
     An owner that does not respond normally causes a warning: it is probably alive, or memberlist would have detected
@@ -71,7 +73,7 @@ def _by_layer2(found: Findings, address: str, known: Announcement, *, presumed_d
         )
 
 
-def _by_bgp(
+def _add_bgp_messages(
     found: Findings,
     address: str,
     known: Routing,

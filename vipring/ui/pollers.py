@@ -73,7 +73,7 @@ class Pollers:
         first = await cluster.snapshot(partial(self._board.progress, OVERVIEW))
         pause_s = self._post_overview(first, cluster.client)
         # Journal polling can start only now, because it needs the Pod list from the first snapshot.
-        tasks.start_soon(self._timelines, cluster)
+        tasks.start_soon(self._poll_timeline, cluster)
         while True:
             await anyio.sleep(pause_s)
             pause_s = self._post_overview(await cluster.snapshot(), cluster.client)
@@ -91,7 +91,7 @@ class Pollers:
         self._board.inspector = Inspector(snapshot, known, self._where, client)
         return self._post(OVERVIEW, known, began, max(OVERVIEW_S, len(known.addresses) / ROWS_PER_S))
 
-    async def _timelines(self, cluster: Collector) -> None:
+    async def _poll_timeline(self, cluster: Collector) -> None:
         progress = partial(self._board.progress, TIMELINE)
         while True:
             await self._journals.poll(cluster.client, cluster.pods, cluster.reporters, progress)
@@ -99,9 +99,8 @@ class Pollers:
             timeline = merge(self._journals.journals(), time.time() - HISTORY_S)
             last = self._board.inspector
             known = history(timeline, existing(last.snapshot) if last is not None else None)
-            await anyio.sleep(
-                self._post(TIMELINE, known, began, max(TIMELINE_S, len(cluster.pods) / JOURNALS_PER_S))
-            )
+            pause_s = self._post(TIMELINE, known, began, max(TIMELINE_S, len(cluster.pods) / JOURNALS_PER_S))
+            await anyio.sleep(pause_s)
 
     def _post(self, name: str, document: object, began: float, least_s: float) -> float:
         """Publish a document to the browser tabs, and return the pause before its next refresh, at least `least_s`.

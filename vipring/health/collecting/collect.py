@@ -490,7 +490,7 @@ class Collector:
         # nonexistent Service, so that they send none.
         only = {} if self._is_small() else {"service": NO_SERVICE}
         answer = await self._fanout.get(self._path(pod), SpeakerStatus, self._wait_s, view=BRIEF, **only)
-        await self._check_pods(answer, self._speakers.get(pod.name))
+        await self._relist_after_failure(answer, self._speakers.get(pod.name))
         if (before := self._speakers.get(pod.name)) is None:
             return
         known = Speaker(node=before.node, pod=before.pod)
@@ -510,7 +510,7 @@ class Collector:
         kind = type(replica)
         model = ControllerStatus if kind is Controller else ReporterStatus
         answer = await self._fanout.get(self._path(pod), model)
-        await self._check_pods(answer, self._replicas.get(pod.name))
+        await self._relist_after_failure(answer, self._replicas.get(pod.name))
         if (before := self._replicas.get(pod.name)) is not None:
             self._replicas[pod.name] = (
                 kind(pod=before.pod, silence=answer.why, refused=answer.status in FORBIDDEN)
@@ -518,7 +518,9 @@ class Collector:
                 else replace(kind(pod=before.pod), status=answer)
             )
 
-    async def _check_pods(self, answer: object, before: Speaker | Controller | Reporter | None) -> None:
+    async def _relist_after_failure(
+        self, answer: object, before: Speaker | Controller | Reporter | None
+    ) -> None:
         """Refresh the Pod list when a Pod first fails to respond, because an update may simply have deleted it."""
         if self._first and is_large(len(self._speakers)):
             return  # `_ask_many` refreshes the Pod list once for all unresponsive Pods.
