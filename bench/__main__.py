@@ -142,8 +142,10 @@ def main(argv: list[str] | None = None) -> int:
         print(f"== {name}: {time.monotonic() - began:.0f} s, code {code}", flush=True)
         if code:
             failed.append(name)
-        if name in PUBLISHED and run(["-m", "bench.pages"])[0]:
-            failed.append("pages")
+        if name in PUBLISHED:
+            pages_code, _ = run(["-m", "bench.pages"])
+            if pages_code:
+                failed.append("pages")
     if trials := [name for name in names if "--trial" in known[name]]:
         print(f"\nnot recorded: {', '.join(trials)}; add --metallb and --traefik")
     if failed:

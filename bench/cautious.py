@@ -73,7 +73,7 @@ def commands() -> Mapping[str, str]:
     return dict(_BLOCK.findall(PAGE.read_text(encoding="utf-8")))
 
 
-async def _shell(site: Site, script: str) -> None:
+async def _run_shell(site: Site, script: str) -> None:
     """Run commands in the checkout, with the variables that the guide sets for a chart from there."""
     home = site.lab.run_dir
     environment = (
@@ -93,12 +93,12 @@ async def _install(site: Site) -> None:
     for name, version in (("helm", site.variant.helm or "helm4"), ("kubectl", "kubectl")):
         program = await anyio.to_thread.run_sync(tool, version)
         (programs / name).symlink_to(program)
-    await _shell(site, 'helm package manifests/chart --destination "$HOME"')
-    await _shell(site, commands()["install"])
+    await _run_shell(site, 'helm package manifests/chart --destination "$HOME"')
+    await _run_shell(site, commands()["install"])
 
 
 async def _change(site: Site, *, block: str) -> None:
-    await _shell(site, commands()[block])
+    await _run_shell(site, commands()[block])
     await site.settled()
 
 

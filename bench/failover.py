@@ -100,7 +100,7 @@ def measure_all(
     left: list[str] = []
     interrupted = threading.Event()
 
-    def measured(name: str, plan: Plan) -> None:
+    def measure_within_budget(name: str, plan: Plan) -> None:
         if interrupted.is_set():
             return
         spent = time.monotonic() - began
@@ -128,7 +128,7 @@ def measure_all(
             while following or waiting:
                 rest_s = sum(plan.needs_s for _, plan in following)
                 if rest_s <= _LEEWAY * beside_s(plan for _, plan in waiting):
-                    jobs |= {one: beside.submit(measured, *one) for one in waiting}
+                    jobs |= {one: beside.submit(measure_within_budget, *one) for one in waiting}
                     waiting = []
                 if following:
                     name, plan = following.popleft()
@@ -137,11 +137,11 @@ def measure_all(
                         f"{(time.monotonic() - began) / 60:.1f} min gone",
                         flush=True,
                     )
-                    measured(name, plan)
+                    measure_within_budget(name, plan)
             # The main thread is free now, so it takes over scenarios that have not begun.
             for one, job in reversed(jobs.items()):
                 if job.cancel():
-                    measured(*one)
+                    measure_within_budget(*one)
                 else:
                     job.result()
         except KeyboardInterrupt:
@@ -157,7 +157,8 @@ def measure_published(seed: int, file: Path | None) -> int:
     failed = []
     for name, (runs, _) in PUBLISHED.items():
         plan = plan_of(name, quick=False)._replace(repeat=runs)
-        if not measure(name, plan, quick=False, seed=seed) or found_of(name).kept is False:
+        succeeded = measure(name, plan, quick=False, seed=seed)
+        if not succeeded or found_of(name).kept is False:
             failed.append(name)
     if file:
         found = {name: found_of(name) for name in PUBLISHED if file_of(name).exists()}

@@ -28,7 +28,9 @@ def main(argv: list[str] | None = None) -> int:
     )
     parser.add_argument("--add", action="store_true", help="keep the recorded runs, and add the new ones")
     args = parser.parse_args(argv)
-    return check() if args.once else parser.run(args, services.measure, keep=args.add)
+    if args.once:
+        return check()
+    return parser.run(args, services.measure, keep=args.add)
 
 
 if __name__ == "__main__":

@@ -32,7 +32,7 @@ def twin(address: IPv4Address) -> IPv6Address:
     return IPv6Address("2001:2:0:1::") + (int(address) & 0xFFFF)
 
 
-def nodes(store: Store, count: int, pools: Sequence[str] = POOLS) -> None:
+def add_nodes(store: Store, count: int, pools: Sequence[str] = POOLS) -> None:
     """Nodes n1 …, each with the Pod of its speaker, and the configuration."""
     kinds = store.kinds
     store.create(kinds.by_resource("namespaces"), "", {"metadata": {"name": NAMESPACE}})
@@ -62,7 +62,7 @@ def nodes(store: Store, count: int, pools: Sequence[str] = POOLS) -> None:
         store.update(pods, NAMESPACE, f"speaker-n{number}", {**pod, "status": status}, status=True)
 
 
-def service(store: Store, number: int, among: int, family: Family = Family.IPV4) -> None:
+def add_service(store: Store, number: int, among: int, family: Family = Family.IPV4) -> None:
     """One Service with its addresses and EndpointSlices."""
     kinds = store.kinds
     services = kinds.by_resource("services")
@@ -109,9 +109,9 @@ async def serve(
     """Serve until the process is ended."""
     networks = (SERVICE_NETWORK, SERVICE_NETWORK6)
     async with ApiServer([listening_socket(address)], service_networks=networks) as server:
-        nodes(server.store, node_count, pools)
+        add_nodes(server.store, node_count, pools)
         for number in range(service_count):
-            service(server.store, number, node_count, family)
+            add_service(server.store, number, node_count, family)
         await anyio.Path(kubeconfig).write_text(server.kubeconfig())
         print("ready", flush=True)
         await anyio.sleep_forever()

@@ -196,7 +196,7 @@ async def in_labs(parts: Collection[str], size: Size, proxy_mode: str) -> dict[s
     return found
 
 
-def verdicts(size: Size) -> tuple[relay_verdict.Row, ...]:
+def measure_verdicts(size: Size) -> tuple[relay_verdict.Row, ...]:
     """Run bench.relay_verdict in namespaces of its own."""
     with tempfile.NamedTemporaryFile(prefix="vipring-bench-") as file:
         if code := enter(
@@ -239,9 +239,13 @@ def main(argv: list[str] | None = None) -> int:
     measured = commit()
     load = os.getloadavg()[0]
     compile_product()
-    rows = verdicts(size) if "verdicts" in parts else ()
+    rows = ()
+    if "verdicts" in parts:
+        rows = measure_verdicts(size)
+    found = {}
     try:
-        found = anyio.run(in_labs, parts, size, args.proxy_mode) if parts != {"verdicts"} else {}
+        if parts != {"verdicts"}:
+            found = anyio.run(in_labs, parts, size, args.proxy_mode)
     except ExceptionGroup as group:
         error = group
         while isinstance(error, ExceptionGroup):

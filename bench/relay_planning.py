@@ -51,7 +51,7 @@ class Planning:
         core.decided(decisions, self._now)
         self._run(2)
 
-    def death_ms(self, run: int) -> float:
+    def time_death(self, run: int) -> float:
         """One of the other nodes dies and returns. The CPU time of the first second."""
         number = 1 + run % (len(self._names) - 1)
         name = self._names[number]
@@ -94,13 +94,13 @@ def ratio(addresses: int, nodes: int, replicas: int, runs: int) -> float:
             for root in (Path(__file__).parents[1], released.sources(RELEASE))
         ]
 
-        def death_ms(worker: subprocess.Popen, run: int) -> float:
+        def time_death(worker: subprocess.Popen, run: int) -> float:
             print(run, file=worker.stdin, flush=True)
             if not (answer := worker.stdout.readline()):
                 raise SystemExit("bench.relay_planning: a worker has failed")
             return float(answer)
 
-        today, then = zip(*([death_ms(each, run) for each in workers] for run in range(runs)), strict=True)
+        today, then = zip(*([time_death(each, run) for each in workers] for run in range(runs)), strict=True)
     print(f"{nodes} nodes: {median(today):.0f} ms, and {median(then):.0f} ms in 0.2.0", flush=True)
     return median(one / other for one, other in zip(today, then, strict=True))
 
@@ -125,7 +125,7 @@ def main(argv: list[str] | None = None) -> int:
         tune_garbage_collector()
         planning = Planning(*args.worker)
         for line in sys.stdin:
-            print(planning.death_ms(int(line)), flush=True)
+            print(planning.time_death(int(line)), flush=True)
         return 0
     measured = facts.commit()
     found = list(limits(200, 1) if args.quick else limits(5000, 11))

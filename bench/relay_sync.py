@@ -151,7 +151,7 @@ def _unrelated(port: int) -> dict[str, object]:
 
 
 @asynccontextmanager
-async def _held(site: Site, addresses: Sequence[str], connections: int) -> AsyncIterator[None]:
+async def _holding_connections(site: Site, addresses: Sequence[str], connections: int) -> AsyncIterator[None]:
     """Keep idle connections open, in equal parts to each namespace. Raises ChaosError if one ends."""
     await site.lab.apply(_unrelated(1))
     pods = [await _serve(site, *each) for each in zip(NAMESPACES, addresses, strict=True)]
@@ -230,7 +230,10 @@ async def measure(off: Site, on: Site, connections: int, changes: int, refresh_s
     addresses = await _addresses(on)
     ports = itertools.count(2)
     times: Mapping[Site, list[dict[str, float]]] = {off: [], on: []}
-    async with _held(on, addresses, connections), _held(off, addresses, connections):
+    async with (
+        _holding_connections(on, addresses, connections),
+        _holding_connections(off, addresses, connections),
+    ):
         counted = anyio.current_time() + refresh_s
         for _ in range(changes):
             for site, found in times.items():

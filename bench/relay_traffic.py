@@ -142,7 +142,7 @@ async def _prepare(site: Site) -> _Paths:
     )
 
 
-async def _served(paths: _Paths) -> None:
+async def _wait_until_served(paths: _Paths) -> None:
     """Wait until the Services work through every node."""
     site = paths.site
     for _, address, pods in (paths.ways[way] for way in ("Local", "Cluster")):
@@ -164,7 +164,7 @@ class _Load:
         self._requests = 0
         self._cpu_ns = 0
 
-    async def turn(self) -> None:
+    async def run_turn(self) -> None:
         """Let wrk run once."""
         self._wrk.send_signal(signal.SIGCONT)
         await anyio.sleep(TURN_S)
@@ -198,7 +198,7 @@ class _Load:
                 self._wrk.send_signal(signal.SIGINT)
                 await anyio.sleep(0.01)
 
-    def check(self) -> None:
+    def kill_and_check(self) -> None:
         """After the end. Raises ChaosError if a request has failed."""
         self._wrk.kill()
         summary = self._wrk.communicate()[0]
@@ -207,7 +207,7 @@ class _Load:
 
 
 @asynccontextmanager
-async def _load(paths: _Paths, case: Case) -> AsyncIterator[_Load]:
+async def _running_load(paths: _Paths, case: Case) -> AsyncIterator[_Load]:
     """New processes, which have served their first requests. wrk is stopped."""
     client, address, pods = paths.ways[case.way]
     url = f"http://{address}/{relay_web.DOWNLOAD if case.kind == 'download' else ''}"
@@ -220,7 +220,7 @@ async def _load(paths: _Paths, case: Case) -> AsyncIterator[_Load]:
         deadline = time.monotonic() + WITHIN_S
         while load.take() is None:
             _in_time(deadline, case)
-            await load.turn()
+            await load.run_turn()
         yield load
 
 
@@ -236,7 +236,7 @@ async def _forget(site: Site, node: str) -> None:
         raise ChaosError(f"conntrack on {node}: {output}")
 
 
-async def _block(labs: Mapping[str, _Paths], case: Case, rounds: int) -> list[dict[str, float]]:
+async def _measure_block(labs: Mapping[str, _Paths], case: Case, rounds: int) -> list[dict[str, float]]:
     """Some rounds with the same processes. A round is repeated if other load has taken a lab's turn."""
     found: list[dict[str, float]] = []
     async with AsyncExitStack() as stack:
@@ -244,20 +244,24 @@ async def _block(labs: Mapping[str, _Paths], case: Case, rounds: int) -> list[di
         for side in random.sample(list(labs), len(labs)):
             for node in labs[side].site.up if case.kind == "new connection" else ():
                 await _forget(labs[side].site, node)
-            loads[side] = await stack.enter_async_context(_load(labs[side], case))
+            loads[side] = await stack.enter_async_context(_running_load(labs[side], case))
         deadline = time.monotonic() + WITHIN_S
         while len(found) < rounds:
             _in_time(deadline, case)
             for load in random.sample(list(loads.values()), len(loads)):
-                await load.turn()
-            taken = {side: used for side, load in loads.items() if (used := load.take())}
+                await load.run_turn()
+            taken = {}
+            for side, load in loads.items():
+                used = load.take()
+                if used:
+                    taken[side] = used
             if len(taken) == len(loads):
                 found.append(taken)
         async with anyio.create_task_group() as tasks:
             for load in loads.values():
                 tasks.start_soon(load.end)
         for load in loads.values():
-            load.check()
+            load.kill_and_check()
     return found
 
 
@@ -269,11 +273,13 @@ async def measure(sites: Mapping[str, Site], blocks: int, rounds: int) -> tuple[
     """
     labs = {side: await _prepare(site) for side, site in sites.items()}
     for paths in labs.values():
-        await _served(paths)
+        await _wait_until_served(paths)
     found: dict[str, list[dict[str, float]]] = {case.name: [] for case in CASES}
     for _ in range(blocks):
         for case in CASES:
-            found[case.name] += await _block(labs, case, rounds if case.bounds else max(2, rounds // 3))
+            found[case.name] += await _measure_block(
+                labs, case, rounds if case.bounds else max(2, rounds // 3)
+            )
     for site in sites.values():
         await site.neighbours_are("proven")
     return tuple(Row.of(name, taken) for name, taken in found.items())

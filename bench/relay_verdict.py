@@ -130,7 +130,8 @@ class Speaker:
             wait_s = min((self.core.next_deadline() or deadline) - time.monotonic(), 0.1)
             if wait_s > 0 and self._applied == self._sent and condition():
                 return
-            select.select([self.child], [] if self.child.flush() else [self.child], [], max(wait_s, 0))
+            flushed = self.child.flush()
+            select.select([self.child], [] if flushed else [self.child], [], max(wait_s, 0))
         raise SystemExit(f"bench.relay: the rules were not written within {PATIENCE_S:g} s")
 
     def _perform(self, outputs: list, now: float) -> None:

@@ -59,7 +59,10 @@ def play_until_decided(suite: series.Suite, name: str, cases: Sequence[str]) -> 
     """Play cases of a series, and then in further labs those that the suite wants repeated."""
     variant = suite.series[name].variant
     results = []
-    while cases and (more := play(name, variant, cases)):
+    while cases:
+        more = play(name, variant, cases)
+        if not more:
+            break
         results += more
         cases = suite.to_repeat(variant, results)
     return results

@@ -172,7 +172,7 @@ def measure(addresses: int, nodes: int, hosts: int, runs: int) -> Row:
     return Row(addresses, nodes, hosts, len(speaker.maps), first, *times, speaker.longest_s * 1000, peak)
 
 
-def _inside(*, quick: bool) -> list[Row]:
+def _measure_rows(*, quick: bool) -> list[Row]:
     tune_garbage_collector()
     ip("link set lo up")
     imitate_kube_proxy()
@@ -193,7 +193,7 @@ def _facts(commit: str, load: float, rows: tuple[Row, ...], **_: bool) -> Facts:
 
 def main(argv: list[str] | None = None) -> int:
     """Measure. Returns 1 if a limit is broken."""
-    return isolated.main(argv, "bench.spread_maps", __doc__, row=Row, inside=_inside, facts=_facts)
+    return isolated.main(argv, "bench.spread_maps", __doc__, row=Row, inside=_measure_rows, facts=_facts)
 
 
 if __name__ == "__main__":

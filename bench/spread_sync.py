@@ -125,7 +125,7 @@ async def _in_lab(services: int, changes: int) -> tuple[str, tuple[float, ...], 
         await lab.apply(install.vipring(["--fast-lane=off"]))
         await lab.apply(_documents("unrelated", (), {}))
 
-        async def times(*, spread: bool) -> tuple[float, ...]:
+        async def time_changes(*, spread: bool) -> tuple[float, ...]:
             for number, pods in enumerate(_PODS[:services]):
                 await lab.apply(_documents(f"web-{number}", pods, local, spread=spread))
             await Stage(lab).ring_is(lab.nodes, _PATIENCE_S)
@@ -144,13 +144,13 @@ async def _in_lab(services: int, changes: int) -> tuple[str, tuple[float, ...], 
                 durations.append(seconds)
             return tuple(durations)
 
-        plain = await times(spread=False)
-        spread = await times(spread=True)
+        plain = await time_changes(spread=False)
+        spread = await time_changes(spread=True)
         metrics = (await lab.run("n1", ["curl", "-s", "--noproxy", "*", "http://127.0.0.1:10249/metrics"]))[1]
     return re.findall(r'git_version="v([\d.]+)', metrics)[0], plain, spread
 
 
-def _listing(hosts: int) -> Listing:
+def _measure_listing(hosts: int) -> Listing:
     """Each of the nodes has 1 to 3 Pods. One map is computed, and stored under every number."""
     rng = random.Random(0)
     names = decide.names(hosts)
@@ -181,11 +181,11 @@ def _list_sets() -> float:
     return 1000 * (sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - before)
 
 
-def _inside(*, quick: bool) -> list[Listing]:
-    return [_listing(each) for each in HOSTS[: quick or None]]
+def _measure_listings(*, quick: bool) -> list[Listing]:
+    return [_measure_listing(each) for each in HOSTS[: quick or None]]
 
 
-def _facts(commit: str, load: float, listings: tuple[Listing, ...], *, quick: bool) -> Facts:
+def _measure_facts(commit: str, load: float, listings: tuple[Listing, ...], *, quick: bool) -> Facts:
     services, changes = (2, 1) if quick else (MAX_MAPS, CHANGES)
     version, plain, spread = anyio.run(_in_lab, services, changes)
     print(f"kube-proxy {version}: {median(plain):.2f} s without spreading, {median(spread):.2f} s with it")
@@ -194,7 +194,9 @@ def _facts(commit: str, load: float, listings: tuple[Listing, ...], *, quick: bo
 
 def main(argv: list[str] | None = None) -> int:
     """Measure. Returns 1 if a limit is broken."""
-    return isolated.main(argv, "bench.spread_sync", __doc__, row=Listing, inside=_inside, facts=_facts)
+    return isolated.main(
+        argv, "bench.spread_sync", __doc__, row=Listing, inside=_measure_listings, facts=_measure_facts
+    )
 
 
 if __name__ == "__main__":

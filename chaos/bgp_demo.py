@@ -50,19 +50,19 @@ class BgpDemo(Demo):
     @override
     async def _announce(self, address: str) -> tuple[str, int]:
         """First by the nodes' own addresses, then by a next hop that another node takes over."""
-        self._routes = await self._learnt(
+        self._routes = await self._show_routes(
             address, {self._lab.node_address(node) for node in self._stage.nodes}
         )
         status = await self._curl(address)
         await self._protect()
-        await self._learnt(address, {str(NEXT_HOP)})
+        await self._show_routes(address, {str(NEXT_HOP)})
         return str(NEXT_HOP), status
 
     @override
     def _resources(self) -> list[dict[str, object]]:
         return install.bgp_resources(str(ROUTERS["frr"].address), ROUTER_ASN, NODE_ASN, str(ROUTED_POOL))
 
-    async def _learnt(self, address: str, hops: set[str]) -> dict[str, frozenset[str]]:
+    async def _show_routes(self, address: str, hops: set[str]) -> dict[str, frozenset[str]]:
         """Wait until the router knows these ways to an address, and show its table; its routes to Services."""
         router = self._lab.routers["frr"]
         wanted = frozenset(hops)

@@ -93,18 +93,18 @@ class Demo:
         """All steps; `seconds_before` is what starting the lab took. Raises ChaosError at the first that fails."""
         began = time.monotonic()
         await self._install()
-        address = await self._workload()
+        address = await self._deploy_workload()
         held, status = await self._announce(address)
         observer = await running.start_observer(
             self._lab.observer_exec, self._directory / "observer.jsonl", [held]
         )
         try:
-            before = await self._owner(observer, held, self._stage.nodes)
-            members_before = await self._ring(before, self._stage.nodes, held)
-            relay = await self._relay()
+            before = await self._show_owner(observer, held, self._stage.nodes)
+            members_before = await self._show_ring(before, self._stage.nodes, held)
+            relay = await self._show_relay()
             cut = await self._fail_over(observer, address, before, held=held, relay=relay)
             survivors = [node for node in self._stage.nodes if node != before]
-            members_during = await self._ring(cut.owner_after, survivors, held)
+            members_during = await self._show_ring(cut.owner_after, survivors, held)
             if self._leaves_out(relay):
                 self._say(f"powering {before} on again")
                 await self._power_on(observer, before, held)
@@ -114,7 +114,7 @@ class Demo:
                 connections, broken = await self._bring_back(
                     observer, address, before, held=held, relay=relay
                 )
-            members_after = await self._ring(before, self._stage.nodes, held)
+            members_after = await self._show_ring(before, self._stage.nodes, held)
             await observer.stop()
         finally:
             observer.kill()
@@ -147,7 +147,7 @@ class Demo:
     def _resources(self) -> list[dict[str, object]]:
         return install.resources(install.POOL)
 
-    async def _workload(self) -> str:
+    async def _deploy_workload(self) -> str:
         self._say("an nginx on every node, and a Service of type LoadBalancer in front of them")
         await self._kubectl.apply(
             "manifests/example-nginx.yaml", install.manifest("example-nginx.yaml").read_text(encoding="utf-8")
@@ -164,7 +164,8 @@ class Demo:
 
     async def _announce(self, address: str) -> tuple[str, int]:
         """Wait until the client reaches the address: what its owner answers for by ARP, and the status of a GET."""
-        return address, await self._curl(address)
+        status = await self._curl(address)
+        return address, status
 
     async def _curl(self, address: str) -> int:
         """The status of a GET from the client, once nginx answers."""
@@ -191,7 +192,7 @@ class Demo:
         self._say(f"$ curl http://{address}/   (from the client {self.client.address}): HTTP {found}")
         return found
 
-    async def _owner(
+    async def _show_owner(
         self,
         observer: running.Observer,
         address: str,
@@ -220,7 +221,7 @@ class Demo:
         self._say(f"{owner} announces {address}: {self._lab.node_mac(owner)} is what the wire answers")
         return owner
 
-    async def _ring(self, node: str, up: Sequence[str], address: str) -> tuple[str, ...]:
+    async def _show_ring(self, node: str, up: Sequence[str], address: str) -> tuple[str, ...]:
         """Show the ring as `node` sees it, once the speakers on `up` agree on it; who is alive."""
         await self._stage.ring_is(up, 60)
         status = await self._stage.status(node)
@@ -229,7 +230,7 @@ class Demo:
             self._say(f"  {line}")
         return status.alive
 
-    async def _relay(self) -> Relay:
+    async def _show_relay(self) -> Relay:
         """The relay's state, once every speaker has either found its neighbours or given up."""
         relays: list[Relay] = []
 
@@ -280,7 +281,7 @@ class Demo:
                 f"powering off {before}, with its nginx, while the client sends {HTTP_RATE:g} GETs a second"
             )
             fault = await self._lab.power_off(before)
-            after = await self._owner(observer, held, survivors, seconds=60)
+            after = await self._show_owner(observer, held, survivors, seconds=60)
             if handicap:
                 await anyio.sleep(WATCH_S)
             else:
@@ -308,9 +309,11 @@ class Demo:
         if self._leaves_out(relay):
             sent, lost = probe_figures.sent_and_lost(evidence.probe, since=fault)
             return PowerCut(after, facts.outage_s, sent, lost, None)
-        return PowerCut(after, facts.outage_s, *await self._failures(evidence, handicap))
+        return PowerCut(after, facts.outage_s, *await self._show_failures(evidence, handicap))
 
-    async def _failures(self, evidence: run_figures.Evidence, handicap: str) -> tuple[int, int, float | None]:
+    async def _show_failures(
+        self, evidence: run_figures.Evidence, handicap: str
+    ) -> tuple[int, int, float | None]:
         """GETs since the power cut, how many failed, and when the last of those started unless they still fail."""
         sent, lost = probe_figures.sent_and_lost(evidence.probe, since=evidence.fault)
         last_s = probe_figures.whole_s(evidence.probe, since=evidence.fault)
@@ -336,7 +339,7 @@ class Demo:
         """Power the node on, and wait until it has taken its address back."""
         await self._lab.power_on(node)
         await self._stage.ring_is(self._stage.nodes, 60)
-        await self._owner(observer, held, self._stage.nodes, wanted=node)
+        await self._show_owner(observer, held, self._stage.nodes, wanted=node)
 
     async def _bring_back(
         self, observer: running.Observer, address: str, node: str, *, held: str, relay: Relay

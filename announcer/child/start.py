@@ -40,7 +40,7 @@ def fork(main: Callable[[socket.socket], int]) -> tuple[socket.socket, int]:
             # Exit without unwinding, so that the forked child never returns into the parent's code.
             os._exit(status)
 
-    return _connected(start)
+    return _start_connected(start)
 
 
 def spawn(module: str, *, restarted: bool = False) -> tuple[socket.socket, int]:
@@ -48,7 +48,7 @@ def spawn(module: str, *, restarted: bool = False) -> tuple[socket.socket, int]:
 
     Returns the parent's socket and the child's pid. Unlike `fork`, it is safe to call at any time.
     """
-    return _connected(lambda theirs: spawn_on(theirs, module, [RESTARTED] if restarted else []))
+    return _start_connected(lambda theirs: spawn_on(theirs, module, [RESTARTED] if restarted else []))
 
 
 def spawn_on(theirs: socket.socket, module: str, arguments: Sequence[str]) -> int:
@@ -65,12 +65,13 @@ def socket_pair() -> tuple[socket.socket, socket.socket]:
     return socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET | socket.SOCK_NONBLOCK)
 
 
-def _connected(start: Callable[[socket.socket], int]) -> tuple[socket.socket, int]:
+def _start_connected(start: Callable[[socket.socket], int]) -> tuple[socket.socket, int]:
     ours, theirs = socket_pair()
     try:
-        return ours, start(theirs)
+        pid = start(theirs)
     except OSError:
         ours.close()
         raise
     finally:
         theirs.close()
+    return ours, pid

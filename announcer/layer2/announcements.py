@@ -83,7 +83,7 @@ class Announcements:
         for index in self._interfaces:
             if self._neighbours.selection.allows(index, address):
                 self._schedule.repeat(
-                    address, index, now=now, directed=self._unicast_targets(address, index, now)
+                    address, index, now=now, directed=self._refresh_unicast_targets(address, index, now)
                 )
 
     def tell_members(self, address: bytes, now: float) -> None:
@@ -145,11 +145,18 @@ class Announcements:
         at_home = index in self._neighbours.selection.home(address)
         priority = self._priorities.of(address) if at_home else ELSEWHERE
         self._schedule.start(
-            address, index, now=now, priority=priority, directed=self._unicast_targets(address, index, now)
+            address,
+            index,
+            now=now,
+            priority=priority,
+            directed=self._refresh_unicast_targets(address, index, now),
         )
 
-    def _unicast_targets(self, address: bytes, index: int, now: float) -> list[Requester]:
-        """Return the gateway and the hosts that requested the address, if the interface is on its segment."""
+    def _refresh_unicast_targets(self, address: bytes, index: int, now: float) -> list[Requester]:
+        """Return the gateway and the hosts that requested the address, if the interface is on its segment.
+
+        The queued requests are recorded first, so that their senders are included.
+        """
         if index not in self._neighbours.selection.home(address):
             return []
         self._flush_requests(now)

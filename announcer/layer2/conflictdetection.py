@@ -165,7 +165,7 @@ class ConflictDetector:
             if now < due:
                 return
             self._pending.popitem(last=False)
-            self._classify(alarm, announced, now, plain=plain)
+            self._classify_and_report(alarm, announced, now, plain=plain)
 
     def ask(self, announced: Collection[bytes], now: float) -> None:
         """Send a conflict probe for the next announced address, if one is due. Call it every PROBE_S."""
@@ -173,7 +173,7 @@ class ConflictDetector:
             return
         # The interval grows with the ring, so that the total rate of all members' probes stays bounded.
         self._probe_at = now + max(0.0, (self._neighbours.ring.living + 1) / RING_PROBES_PER_S - PROBE_S / 2)
-        address = self._choose_address(announced, now)
+        address = self._take_next_address(announced, now)
         if address is None:
             return
         self._last_probe = address, self._entropy(NONCE_BYTES)
@@ -194,7 +194,7 @@ class ConflictDetector:
 
     # The methods below choose which addresses to probe for, and classify the hosts that reply.
 
-    def _choose_address(self, announced: Collection[bytes], now: float) -> bytes | None:
+    def _take_next_address(self, announced: Collection[bytes], now: float) -> bytes | None:
         """Choose the next address to probe for. While there are conflicts, every second probe is for one of them."""
         self._contested_next = not self._contested_next
         if self._contests and self._contested_next:
@@ -242,7 +242,7 @@ class ConflictDetector:
         for index in self._neighbours.selection.home(address):
             self._neighbours.sender.probe_unsigned(index, self._test)
 
-    def _classify(
+    def _classify_and_report(
         self, alarm: Alarm, announced: Collection[bytes], now: float, *, plain: bytes | None = None
     ) -> None:
         who, member = self._who(alarm, now, plain)

@@ -473,7 +473,9 @@ class ResponderCore:
         self._expire_if_due(now)
         if self.stalled:
             return []
-        return self._announcements.take(now) + self._announcements.encode(self._periodic.take(now))
+        bursts = self._announcements.take(now)
+        repeats = self._periodic.take(now)
+        return bursts + self._announcements.encode(repeats)
 
     def take_control_frames(self) -> list[Outgoing]:
         """Return the frames to send now for coordination between members, such as probes and MAC discovery.

@@ -88,7 +88,9 @@ def compare(
         print("building the image unless it is up to date", flush=True)
         ours = {install.image_name(): anyio.run(build_image)}
     with tempfile.TemporaryDirectory(prefix="vipring-compare-") as scratch:
-        theirs = metallb.archives(Path(scratch)) if metallb else {}
+        theirs = {}
+        if metallb:
+            theirs = metallb.archives(Path(scratch))
         for number, product in enumerate(labs, 1):
             print(f"== lab {number} of {len(labs)}: {product}", flush=True)
             archives = theirs if product is Product.METALLB else ours

@@ -136,7 +136,7 @@ class _Steps:
         if step in interruptions:
             await self._interrupt(step, interruptions[step])
         else:
-            await {Step.MOVE: self._move, Step.UPDATE: self._update, Step.DEATH: self._power_cut}[step]()
+            await {Step.MOVE: self._move, Step.UPDATE: self._update, Step.DEATH: self._cut_power}[step]()
 
     async def _renew_speakers(self) -> None:
         """A ring is more patient after a wrong suspicion, so only the first interruption shows the worst case."""
@@ -146,26 +146,26 @@ class _Steps:
         await pods.rolled(self._site.stage, self._site.stage.daemon_set)
 
     async def _interrupt(self, step: Step, fault: Callable[[], Awaitable[float]]) -> None:
-        async with self._step(step):
+        async with self._measuring(step):
             self._fault = await fault()
             await anyio.sleep(_AFTERWARDS_S)
             # The client's ARP cache may not lead to OWNER again: MetalLB's speaker does not announce after its pause.
             await self._at_rest()
 
     async def _move(self) -> None:
-        async with self._step(Step.MOVE):
+        async with self._measuring(Step.MOVE):
             await self._label("true")
             await steering.until_announced(self._site, by_owner=False)
         await self._label(None)
 
     async def _update(self) -> None:
-        async with self._step(Step.UPDATE):
+        async with self._measuring(Step.UPDATE):
             await pods.roll(self._site.stage, self._site.stage.daemon_set)
             await steering.until_announced(self._site, by_owner=True)
 
-    async def _power_cut(self) -> None:
+    async def _cut_power(self) -> None:
         await steering.steer(self._site, OWNER)
-        async with self._step(Step.DEATH):
+        async with self._measuring(Step.DEATH):
             print(f"  {await steering.describe(self._site, OWNER, steered=True)}", flush=True)
             self._fault = await self._site.lab.power_off(OWNER)
             # The step then waits CLEAN_S more, so the window's last request has ended.
@@ -174,7 +174,7 @@ class _Steps:
         self._run.window = {name: per_second(seen, name, self._fault) for name in self._requests.names}
 
     @contextlib.asynccontextmanager
-    async def _step(self, step: Step) -> AsyncIterator[None]:
+    async def _measuring(self, step: Step) -> AsyncIterator[None]:
         """Begin at rest, with new connections through OWNER. End when requests succeed again."""
         await steering.until_announced(self._site, by_owner=True)
         await self._at_rest()

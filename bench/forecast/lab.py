@@ -135,11 +135,12 @@ class _Trial:
             if failing := await _watch(running, time.monotonic(), WITHIN_S):
                 raise ChaosError(f"requests to {', '.join(failing)} fail before the cut")
             await steering.until_announced(site, by_owner=True, services=site.addresses.keys() - {"routed"})
-            found = await (
-                self._forecast_as_viewer() if self._setup.metallb else forecasts.take(lab.kubeconfig, OWNER)
-            )
+            if self._setup.metallb:
+                found = await self._add_viewer_and_forecast()
+            else:
+                found = await forecasts.take(lab.kubeconfig, OWNER)
             if self._logs is not None:
-                await self._vipring(
+                await self._run_vipring(
                     "doctor",
                     f"--bundle={self._logs}/cut-{len(self._run.cuts) + 1}.json.gz",
                     allowed=(0, 1, 2),
@@ -180,7 +181,7 @@ class _Trial:
                 else [client]
             )
 
-    async def _forecast_as_viewer(self) -> forecasts.Forecast:
+    async def _add_viewer_and_forecast(self) -> forecasts.Forecast:
         """Forecast with the viewer's roles. The API server's audit log also has the requests that it refuses."""
         lab = self._lab
         account = "--serviceaccount=default:viewer"
@@ -232,7 +233,7 @@ class _Trial:
         if await site.stage.external_ips(list(site.addresses), WITHIN_S) != site.addresses:
             raise ChaosError("a Service has changed its address")
         if not self._setup.metallb:
-            await self._vipring("status", "--wait", f"--timeout={WITHIN_S:g}")
+            await self._run_vipring("status", "--wait", f"--timeout={WITHIN_S:g}")
 
         async def routed() -> bool:
             routes = await self._lab.routers["frr"].kernel_routes()
@@ -241,7 +242,7 @@ class _Trial:
         if self._setup.routed:
             await until("the router lacks a route", routed, WITHIN_S)
 
-    async def _vipring(self, *words: str, allowed: tuple[int, ...] = (0,)) -> None:
+    async def _run_vipring(self, *words: str, allowed: tuple[int, ...] = (0,)) -> None:
         await run_tool(
             [sys.executable, "-m", "vipring", *words, f"--kubeconfig={self._lab.kubeconfig}"], allowed=allowed
         )

@@ -77,7 +77,9 @@ def _set_up(cluster: str, logs: Path, options: argparse.Namespace) -> dict[str, 
         crowd = Crowd(int(size), source, logs, rest_s=options.rest)
         steps = (step for step in _STEPS if step in {"start", *options.steps})
         return {
-            step: partial(crowd.command, step) if step in _COMMANDS else getattr(crowd, step)
+            step: partial(crowd.measure_command, step)
+            if step in _COMMANDS
+            else getattr(crowd, f"measure_{step}")
             for step in steps
         }
     update = Update(int(size), source, logs, relay=part == "update")

@@ -132,7 +132,7 @@ class Crowd:
         if self._size > _GC_THRESH1:
             time.sleep(max(0, self._started + _ENTRY_LIVES_S - time.monotonic()))
 
-    def start(self) -> Figures:
+    def measure_start(self) -> Figures:
         began = time.monotonic()
         in_parallel(self._site.start_speaker, REAL, len(REAL))
         self._started = time.monotonic()
@@ -145,7 +145,7 @@ class Crowd:
             "broadcasts": meters.broadcasts().total() / len(REAL),
         }
 
-    def command(self, name: str) -> Figures:
+    def measure_command(self, name: str) -> Figures:
         """Run a command of vipring, and keep its output beside the logs."""
         self._tell("refresh")
         site = self._site
@@ -160,7 +160,7 @@ class Crowd:
         (site.logs / f"{name}.txt").write_text(output)
         return {"seconds": time.monotonic() - began, "lines": output.count("\n"), "code": process.returncode}
 
-    def outage(self) -> Figures:
+    def measure_outage(self) -> Figures:
         """Restart the API server, and wait until each speaker has listed and watches all that it watched before."""
         site = self._site
         watched = {(read.node, read.resource) for read in meters.reads(site) if read.verb == "watch"}
@@ -188,7 +188,7 @@ class Crowd:
             "slices_s": max(at for (_, resource), at in first_pages.items() if resource == "endpointslices"),
         }
 
-    def rest(self) -> Figures:
+    def measure_rest(self) -> Figures:
         self._outlast_start()
         frames = meters.broadcasts()
         used = meters.cpu_s(self._site)
@@ -255,15 +255,15 @@ class Crowd:
             "projected": sent * self._size,
         }
 
-    def death(self) -> Figures:
+    def measure_death(self) -> Figures:
         self._outlast_start()
         return self._die([[stub] for stub in self._layout.victims[:5]])
 
-    def rack(self) -> Figures:
+    def measure_rack(self) -> Figures:
         self._outlast_start()
         return self._die([self._layout.victims[-20:]])
 
-    def watcher(self) -> Figures:
+    def measure_watcher(self) -> Figures:
         """A stub dies that a real speaker watches.
 
         The other watchers only suspect it, so the speaker must spread the verdict.
@@ -273,7 +273,7 @@ class Crowd:
         self._outlast_start()
         return self._die([[next(stub for stub in watched if layout.pairs([stub]))]], message="suspect")
 
-    def join(self) -> Figures:
+    def measure_join(self) -> Figures:
         """A node joins that was never a member."""
 
         def silent() -> bool:

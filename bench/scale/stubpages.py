@@ -15,7 +15,7 @@ from cluster.times import timestamp
 _TABLE: Final = "/status?view=table"
 
 
-def status_of(name: str, address: str, page: Object, table: Object) -> Object:
+def adapt_status(name: str, address: str, page: Object, table: Object) -> Object:
     """Change a real speaker's /status into that of a stub, which announces what `table` elects it for."""
     real = next(member for member in table["ring"]["members"] if member["self"])
     for member in page["ring"]["members"]:
@@ -44,7 +44,7 @@ def status_of(name: str, address: str, page: Object, table: Object) -> Object:
     return page | {"node": name, "vips": vips, "now": timestamp(time.time())}
 
 
-def journal_of(name: str, page: Object) -> Object:
+def adapt_journal(name: str, page: Object) -> Object:
     """Change a real speaker's /journal into that of a stub, which has witnessed the same and has claimed nothing."""
     for log in ("claims", "local"):
         if page.get(log):
@@ -75,14 +75,15 @@ class Pages:
                 writer.write(await self._response(address, request.split()[1].decode()))
 
     async def _response(self, address: str, query: str) -> bytes:
+        """The stub's answer to a query. The real speaker's answer is cached until `refresh`."""
         if query not in self._answers:
             self._answers[query] = asyncio.create_task(self._client.get(query))
         real = await self._answers[query]
         name = self._names[address]
         body = real.content
         if real.is_success and query.startswith("/status"):
-            body = msgspec.json.encode(status_of(name, address, msgspec.json.decode(body), self._table))
+            body = msgspec.json.encode(adapt_status(name, address, msgspec.json.decode(body), self._table))
         elif real.is_success and query.startswith("/journal"):
-            body = msgspec.json.encode(journal_of(name, msgspec.json.decode(body)))
+            body = msgspec.json.encode(adapt_journal(name, msgspec.json.decode(body)))
         headers = f"content-type: {real.headers['content-type']}\r\ncontent-length: {len(body)}"
         return f"HTTP/1.1 {real.status_code} {real.reason_phrase}\r\n{headers}\r\n\r\n".encode() + body

@@ -95,7 +95,7 @@ class Members:
                 if self._floods and isinstance(message, Dead) and self._is_at(message.accuser, source[0]):
                     # This acknowledges a declaration, as a partner does that forwards it.
                     self._sockets[name].sendto(self._codec.pack([encode(message)], crc=False), source)
-                self._accused(name, message)
+                self._handle_accusation(name, message)
 
     def _is_at(self, name: str, address: str) -> bool:
         return name in self._real and self._real[name].addr == socket.inet_aton(address)
@@ -106,7 +106,7 @@ class Members:
             self._real[news.node] = news
             self._send(receiver, news)
 
-    def _accused(self, receiver: str, news: Suspect | Dead) -> None:
+    def _handle_accusation(self, receiver: str, news: Suspect | Dead) -> None:
         """Refute the accusation of a live stub, and pass the death of a silent one on."""
         name = news.node
         known = self._stubs[news.node]
@@ -178,7 +178,7 @@ class Responders:
         self._wire = wire
         self._mac = wire.getsockname()[4]
 
-    def hello(self, name: str, to: bytes = BROADCAST, flags: int = 0) -> None:
+    def send_hello(self, name: str, to: bytes = BROADCAST, flags: int = 0) -> None:
         if name not in self._silent:
             said = Said(
                 to, self._mac, REQUEST, self._mac, self._addresses[name], bytes(6), self._addresses[name]
@@ -194,7 +194,9 @@ class Responders:
         asked = self._names.get(heard.target_ip)
         if trailer.kind is signed.Kind.HELLO and trailer.flags & signed.FLAG_GO:
             for place, name in enumerate(self._signers):
-                asyncio.get_running_loop().call_later(place * GREETING_GAP_S, self.hello, name, heard.source)
+                asyncio.get_running_loop().call_later(
+                    place * GREETING_GAP_S, self.send_hello, name, heard.source
+                )
         elif trailer.kind is signed.Kind.QUESTION and asked and asked not in self._silent:
             said = Said(
                 heard.source, self._mac, REPLY, self._mac, heard.target_ip, heard.source, heard.sender_ip
@@ -207,7 +209,7 @@ class Responders:
         for name in itertools.cycle(self._signers):
             due += HELLO_S / len(self._signers)
             await asyncio.sleep(due - loop.time())
-            self.hello(name)
+            self.send_hello(name)
 
 
 async def _obey(line: str, members: Members, responders: Responders, pages: Pages) -> None:
@@ -220,7 +222,7 @@ async def _obey(line: str, members: Members, responders: Responders, pages: Page
         case ["join", *names]:
             members.silent.difference_update(names)
             for name in names:
-                responders.hello(name, flags=signed.FLAG_GO | signed.FLAG_STARTING)
+                responders.send_hello(name, flags=signed.FLAG_GO | signed.FLAG_STARTING)
             # A speaker's responder starts before its ring member does.
             await asyncio.sleep(0.1)
             for name in names:

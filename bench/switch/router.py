@@ -19,7 +19,7 @@ def _nodes(lab: Lab) -> dict[str, str]:
     return {lab.node_address(node): node for node in lab.nodes}
 
 
-async def expect(lab: Lab, asn: int) -> None:
+async def set_neighbours(lab: Lab, asn: int) -> None:
     """Make each node a neighbour with this AS.
 
     A range would not do: the router would begin BFD only after BGP, and FRR 10.3 begins BGP only after BFD.

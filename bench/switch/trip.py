@@ -54,7 +54,7 @@ async def _install(lab: Lab, shell: Shell, case: Case) -> None:
     (lab.run_dir / "values.yaml").write_text(case.values)
     resources = {"apiVersion": "v1", "kind": "List", "items": objects.resources(case)}
     (lab.run_dir / "resources.json").write_text(json.dumps(resources))
-    await router.expect(lab, objects.node_asn(case))
+    await router.set_neighbours(lab, objects.node_asn(case))
     await lab.apply(objects.workloads())
     await shell.require(
         f"helm install metallb $METALLB -n {NAMESPACE} --create-namespace -f values.yaml --wait"
@@ -87,7 +87,7 @@ async def _play_leg(
     commands = []
     async with (
         clients.running(lab.run_dir, {direction: (lab.entrance(FAR_CLIENT.name), senders)}) as sent,
-        _connections(lab, before, ports) as connections,
+        _holding_connections(lab, before, ports) as connections,
     ):
         now = time.monotonic()
         if not await sent.clean_for(1.0, since=now, until=now + 30):
@@ -122,7 +122,7 @@ def _count(errors: list[str]) -> tuple[int, int]:
 
 
 @contextlib.asynccontextmanager
-async def _connections(
+async def _holding_connections(
     lab: Lab, before: State, ports: "itertools.count[int]"
 ) -> AsyncIterator[dict[str, tuple[int, int]]]:
     """Hold connections to a Service of each policy. At the end, the result gets the broken ones and all."""

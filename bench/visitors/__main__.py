@@ -63,7 +63,10 @@ async def play(
     pause_s = faults[0]
     try:
         async with running_website(layout, archives, logs, list(visitors.SERVICES)) as site:
-            await (metallb.install(site) if metallb else install_vipring(site))
+            if metallb:
+                await metallb.install(site)
+            else:
+                await install_vipring(site)
             await visitors.install(site, layout.traefik)
             for pause_s in faults:
                 await site.start_afresh()
@@ -71,11 +74,11 @@ async def play(
                 if metallb is None:
                     await site.settled()
                 site.ring_is_fresh = not pause_s
-                done(
-                    pause_s,
-                    await (visitors.pause(site, pause_s) if pause_s else visitors.power_cut(site)),
-                    "",
-                )
+                if pause_s:
+                    visit = await visitors.pause(site, pause_s)
+                else:
+                    visit = await visitors.power_cut(site)
+                done(pause_s, visit, "")
     except* (*FAILURES, OSError) as group:
         done(pause_s, None, str(leaves(group)[0]))
 
@@ -118,7 +121,12 @@ def measure(args: argparse.Namespace, product: Product, scratch: Path, runs: lis
     """Add a product's runs. Each is recorded as soon as it ends."""
     fresh = services.fresh_facts()
     metallb = MetalLB.read(args.metallb) if product is Product.METALLB else None
-    archives = metallb.archives(scratch) if metallb else {install.image_name(): anyio.run(build_image)}
+    if metallb:
+        archives = metallb.archives(scratch)
+    else:
+        image_name = install.image_name()
+        image = anyio.run(build_image)
+        archives = {image_name: image}
     traefik = (args.traefik or tool("traefik")).absolute()
     release = subprocess.run([traefik, "version"], capture_output=True, text=True, check=True).stdout.split()[
         1

@@ -81,7 +81,8 @@ def _connect(
                 tls.check_hostname = False
                 tls.verify_mode = ssl.CERT_NONE
                 link.sock = tls.wrap_socket(link.sock)
-            if wanted.tied_to in {greet(link), ""}:
+            pod = greet(link)
+            if wanted.tied_to in {pod, ""}:
                 link.sock.settimeout(None)
                 return link
         link.close()

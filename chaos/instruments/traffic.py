@@ -122,14 +122,14 @@ class Client:
 
     async def flows(self) -> None:
         """Start UDP flows at a steady rate."""
-        await self._repeat(self._flow, FLOWS_PER_S)
+        await self._repeat(self._run_flow, FLOWS_PER_S)
 
     async def connections(self, count: int = CONNECTIONS, *, all_busy: bool = False) -> None:
         """Hold `count` connections until SIGTERM. Half of them are idle, unless `all_busy` is set."""
         async with asyncio.TaskGroup() as tasks:
             all_opened = [asyncio.Event() for _ in range(count)]
             for number, opened in enumerate(all_opened):
-                tasks.create_task(self._connection(opened, busy=all_busy or number % 2 == 0))
+                tasks.create_task(self._hold_connection(opened, busy=all_busy or number % 2 == 0))
             for opened in all_opened:
                 await opened.wait()
             self.record("ready", time.monotonic())
@@ -137,7 +137,7 @@ class Client:
 
     async def arrivals(self) -> None:
         """Open lasting connections at a steady rate, so that some begin at every stage of a change."""
-        await self._repeat(self._arrival, ARRIVALS_PER_S)
+        await self._repeat(self._hold_arrival, ARRIVALS_PER_S)
 
     async def download(self) -> None:
         """Receive on one connection."""
@@ -165,7 +165,9 @@ class Client:
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             if self._receive_buffer:
                 sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, self._receive_buffer)
-            sock.bind(("", port or next(self._ports)))
+            if not port:
+                port = next(self._ports)
+            sock.bind(("", port))
             yield sock
 
     async def _exchange(self, sock: socket.socket) -> list[str]:
@@ -190,13 +192,13 @@ class Client:
                 error = "slow" if waited and _all_acknowledged(sock) else _reason(failure)
             self.record("request", number, started, sock.getsockname()[1], pod, error)
 
-    async def _arrival(self) -> None:
+    async def _hold_arrival(self) -> None:
         # The number of busy connections is capped. On a slow machine, their load could keep a case from ending.
         number = next(self._numbers)
         with contextlib.suppress(OSError):
-            await self._connection(asyncio.Event(), busy=number % 2 == 0 and number < 2 * CONNECTIONS)
+            await self._hold_connection(asyncio.Event(), busy=number % 2 == 0 and number < 2 * CONNECTIONS)
 
-    async def _connection(self, opened: asyncio.Event, *, busy: bool) -> None:
+    async def _hold_connection(self, opened: asyncio.Event, *, busy: bool) -> None:
         pod = ""
         peer = ""
         longest = 0.0
@@ -232,7 +234,7 @@ class Client:
         finally:
             self._loop.remove_reader(sock)
 
-    async def _flow(self) -> None:
+    async def _run_flow(self) -> None:
         started = time.monotonic()
         answers: list[str] = []
         with self._socket(socket.SOCK_DGRAM) as sock:
@@ -296,11 +298,11 @@ class HttpClient(Client):
             answer += more
         return ["", ""]
 
-    async def _connection(self, opened: asyncio.Event, *, busy: bool) -> None:  # type: ignore[explicit-override]
+    async def _hold_connection(self, opened: asyncio.Event, *, busy: bool) -> None:  # type: ignore[explicit-override]
         # An attempt that meets a dead Pod is repeated from another port.
         while not opened.is_set():
             with contextlib.suppress(TimeoutError):
-                await super()._connection(opened, busy=busy)
+                await super()._hold_connection(opened, busy=busy)
 
 
 class DownloadClient(Client):
@@ -331,7 +333,7 @@ class ReconnectingClient(Client):
         await self.connections(RECONNECTIONS, all_busy=True)
 
     # The standard library has @override only from Python 3.12 on.
-    async def _connection(self, opened: asyncio.Event, *, busy: bool) -> None:  # type: ignore[explicit-override]
+    async def _hold_connection(self, opened: asyncio.Event, *, busy: bool) -> None:  # type: ignore[explicit-override]
         port = next(self._ports)
         resets = 0
         answered = time.monotonic()

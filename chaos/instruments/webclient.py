@@ -85,7 +85,7 @@ class _Sender:
 
     async def run(self) -> None:
         if self._client.tied_to:
-            await self._find_source()
+            await self._choose_source()
         if self._client.keep:
             await asyncio.gather(*(self._attempt(TIMEOUT_S) for _ in range(_POOL)))
         due = time.monotonic()
@@ -98,7 +98,7 @@ class _Sender:
                 due = max(due + random.uniform(0.5, 1.5) / self._client.per_s, time.monotonic())
                 await asyncio.sleep(due - time.monotonic())
 
-    async def _find_source(self) -> None:
+    async def _choose_source(self) -> None:
         for source in self._client.sources:
             self._source = source
             if await self._attempt(TIMEOUT_S) == (self._client.tied_to, ""):
@@ -174,7 +174,8 @@ class _Sender:
         # Closing sends a reset and leaves no TIME_WAIT, so the port is free at once.
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        sock.bind((self._source, next(self._ports)))
+        port = next(self._ports)
+        sock.bind((self._source, port))
         await asyncio.get_running_loop().sock_connect(sock, (self._client.address, self._client.port))
 
 

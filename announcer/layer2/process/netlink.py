@@ -193,7 +193,7 @@ class LinkMonitor:
             self._again = True
             return None
         self.table.begin_dump()
-        return self._request("links")
+        return self._start_dump("links")
 
     def receive(self, data: bytes) -> bytes | None:
         """Apply one netlink datagram to the table. Return the next request to send, if any. Never raises."""
@@ -218,7 +218,7 @@ class LinkMonitor:
             request = follow_up or request
         return request
 
-    def _request(self, kind: Literal["links", "addresses"]) -> bytes:
+    def _start_dump(self, kind: Literal["links", "addresses"]) -> bytes:
         self._dumping = kind
         self._sequence += 1
         return dump_request(kind, sequence=self._sequence)
@@ -236,7 +236,7 @@ class LinkMonitor:
                 self._settle()
             return self.restart()
         if ended == "links":
-            return self._request("addresses")
+            return self._start_dump("addresses")
         self._interrupted = 0
         self._settle()
         return None

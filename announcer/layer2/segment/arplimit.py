@@ -155,7 +155,10 @@ class ArpLimit:
 
     def reserve(self, interfaces: Iterable[int], frames: int) -> None:
         """Keep room on each interface for frames that are about to follow."""
-        for port in filter(None, map(self._ensure_port, interfaces)):
+        for interface in interfaces:
+            port = self._ensure_port(interface)
+            if port is None:
+                continue
             for _ in range(frames):
                 self._add(port.with_reserved, _RESERVED_S)
 

@@ -105,6 +105,7 @@ class InterfaceSelection:
         return interface in (self._homes.get(address) or self._compute_home(address))
 
     def _compute_home(self, address: bytes) -> tuple[int, ...]:
+        """Compute the result of `home`. The list of ports that it needs is cached."""
         self._ports = self._ports or self.ports({})
         names = interface_roles(unpacked(address), self._ports, self.confined.get(address, ())).home
         # Build from a list. A tuple from a generator is resized, which leaves thousands in CPython's free lists.

@@ -37,7 +37,10 @@ class OtherProxies:
         self._pause_s = FIRST_PAUSE_S
 
     def find(self, kernel: Netfilter, version: int, now: float) -> Reason | None:
-        """Return which proxy handles Services in place of kube-proxy, or None. Raises OSError."""
+        """Return which proxy handles Services in place of kube-proxy, or None. Raises OSError.
+
+        The result of the search for Cilium's programs is cached until `valid_until`.
+        """
         if index_of(CALICO_EBPF) is not None:
             return Reason.CALICO
         if _has_antrea(kernel, version):

@@ -52,9 +52,9 @@ class ClientProber:
         self._jobs.start(_delete_stale_entries([*lists]), WAIT_S / 2)
         for version, numbers in lists.items():
             for number in numbers:
-                self._jobs.start(self._while_wanted(command, version, clientrules.name(number)))
+                self._jobs.start(self._probe_while_wanted(command, version, clientrules.name(number)))
 
-    def _while_wanted(self, command: ProbeClients, version: int, list_name: str) -> Job:
+    def _probe_while_wanted(self, command: ProbeClients, version: int, list_name: str) -> Job:
         with suppress(OSError), closing(Netfilter()) as kernel:
             for wait_s in self._probe(command, kernel, version, list_name):
                 yield wait_s
