@@ -97,7 +97,7 @@ class ServiceEvents:
 
         ownerless = set(decider.ownerless())
 
-        def unannounced(condition: _Unannounced) -> bool | None:
+        def post_unannounced(condition: _Unannounced) -> bool | None:
             matter = condition.matter
             service, address = matter
             in_use = address in pooled_addresses(decider, service)
@@ -114,12 +114,12 @@ class ServiceEvents:
             message = f'nobody announces "{address}"{" any more" if address in ownerless else ""}: {why}'
             return self._warn(matter, advice.after(message), now)
 
-        def over_nodes(sentence: str) -> bool:
+        def post_over_nodes(sentence: str) -> bool:
             if source is None or self.recorder is None or not decider.speaks_for_all("poolOverNodes"):
                 return True
             return self.recorder.event(source, "Warning", "poolOverNodes", sentence)
 
-        def maintenance(sentence: str) -> bool:
+        def post_maintenance(sentence: str) -> bool:
             return self.record_on_node("Normal", "maintenance", sentence)
 
         present = state.unannounced.tick(decider, ownerless, now)
@@ -136,16 +136,16 @@ class ServiceEvents:
             _Unannounced(matter, problem, self._version(matter, problem, now))
             for matter, problem in present.items()
         )
-        self._unannounced.tick(dict.fromkeys(conditions), now, unannounced)
-        self._over_nodes.tick(dict.fromkeys(decider.pools_over_nodes().values()), now, over_nodes)
+        self._unannounced.tick(dict.fromkeys(conditions), now, post_unannounced)
+        self._over_nodes.tick(dict.fromkeys(decider.pools_over_nodes().values()), now, post_over_nodes)
         inside = decider.in_maintenance()
         if self._inside and not inside:
-            maintenance("maintenance is over: this node takes its addresses back")
+            post_maintenance("maintenance is over: this node takes its addresses back")
         self._inside = inside
         self._maintenance.tick(
             dict.fromkeys(in_maintenance(decider, state.on_wire() if inside else ())),
             now,
-            maintenance,
+            post_maintenance,
         )
 
     look = tick

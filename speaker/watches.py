@@ -208,11 +208,11 @@ class KubernetesWatches:
             if isinstance(change, Synced):
                 self._put(partial(self._synced, kind))
             else:
-                self._put(partial(self._processed, partial(handle, change)))
+                self._put(partial(self._count_and_handle, partial(handle, change)))
 
         return changed
 
-    def _processed(self, handle: Callable[[], None]) -> None:
+    def _count_and_handle(self, handle: Callable[[], None]) -> None:
         self._state.updates += 1
         handle()
 
@@ -229,7 +229,7 @@ class KubernetesWatches:
         if self._state.api_synced() and not self.api_synced.is_set():
             log.info("stateSynced", services=len(self._state.decider.services))
             if self._state.decider.config is None and self._state.config_error is None:
-                self._no_config()
+                self._log_no_config()
             self._follow_grace()
             self.api_synced.set()
 
@@ -294,7 +294,7 @@ class KubernetesWatches:
             if config is not None:
                 self._accept(config)
             elif state.config_error is None:
-                self._no_config()
+                self._log_no_config()
             if state.config_error is not None:
                 state.update_errors += 1
                 log.error("configStale", **self._source(), error=state.config_error)
@@ -336,7 +336,7 @@ class KubernetesWatches:
         if self._grace.kept:
             log.info("waitingForPool", ips=few(list(map(str, sorted(self._grace.kept, key=by_number)))))
 
-    def _no_config(self) -> None:
+    def _log_no_config(self) -> None:
         why = {"why": no_pool(self._namespace)} if self._state.config_source == "resources" else {}
         log.warning("noConfig", **self._source(), **why)
 

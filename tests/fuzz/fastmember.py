@@ -80,7 +80,7 @@ class Witness:
         probe = node._prober._current
         probed = probe is not None and probe.direct and probe.seq == ping.seq
         if probed or (question is not None and question.way is Way.DIRECT):
-            self._lives(ping.node)
+            self._note_alive(ping.node)
         self._answered[ping.node] = now
         view = node.members().get(ping.node)
         if view is not None and view.state.present and is_ours(view.meta):
@@ -94,7 +94,7 @@ class Witness:
         if answer is WireAnswer.SILENT:
             self._silent.add(name)
         elif answer is WireAnswer.ANSWERED:
-            self._lives(name)
+            self._note_alive(name)
         else:
             self._silent.discard(name)
 
@@ -111,7 +111,7 @@ class Witness:
             faults = [self._fault(death.view.name) for death in of(MemberDead, outputs) if death.by == "me"]
             assert faults.count("") >= found, f"{found} verdicts: {faults}"
 
-    def _lives(self, name: str) -> None:
+    def _note_alive(self, name: str) -> None:
         self._lived[name] = self._bench.now
         self._silent.discard(name)
 
@@ -225,7 +225,8 @@ class FastMember(LivingNode):
                 outputs = super()._do(bench, opened, bytes((number,)), data)
         self.witness.judge(outputs)
         # A suspicion that others confirm may be over at once.
-        return outputs + self._pass(bench, 0.0, 0)
+        later = self._pass(bench, 0.0, 0)
+        return outputs + later
 
     def _pass(self, bench: Bench, seconds: float, answering: int) -> list[Output]:
         """Let time pass; who answers, and whether relays do, stands in the bits."""

@@ -136,7 +136,7 @@ class Timed(PendingProbes):
         return super().answer(sequence)
 
 
-def timed(ring: Ring, name: str, process: int) -> Timed:
+def start_timing(ring: Ring, name: str, process: int) -> Timed:
     """Have the times of a member's answers to this ring's fast lane taken from now on."""
     assert ring._node is not None
     lane = ring._node._lane
@@ -180,7 +180,7 @@ async def test_a_flood_under_a_wrong_key_leaves_acks_to_real_members_in_time() -
                 await ring.join([("127.0.0.1", port)])
             for ring in (b, c):
                 await knows(ring, "a", "b", "c")
-            lanes = timed(b, "a", flooded.pid), timed(c, "a", flooded.pid)
+            lanes = [start_timing(ring, "a", flooded.pid) for ring in (b, c)]
             sent = await flood(port)
             with anyio.fail_after(PATIENCE_S):
                 lost = sum([await lane.count_lost() for lane in lanes])

@@ -22,7 +22,7 @@ def need(program, package):
         pytest.fail(f"{program} is missing; install it with: sudo apt-get install {package}")
 
 
-def scratch(stack):
+def make_scratch(stack):
     """A directory that the daemons' own user may enter."""
     directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="vipring-bfd-")))
     directory.chmod(0o755)
@@ -37,7 +37,7 @@ class Bfdd:
         need(str(FRR / "bfdd"), "frr")
         if not ROOT:
             pytest.fail("FRR's daemons start as root only")
-        self._directory = scratch(stack)
+        self._directory = make_scratch(stack)
         # They change to this user.
         shutil.chown(self._directory, "frr", "frr")
         (self._directory / "zebra.conf").touch()
@@ -96,7 +96,7 @@ class Bird:
     def __init__(self, host, stack, *neighbours):
         """`neighbours` are lines of its protocol bfd."""
         need("bird", "bird2")
-        self._directory = scratch(stack)
+        self._directory = make_scratch(stack)
         lines = ["router id 198.18.0.2;", "protocol device {}", "protocol bfd {", *neighbours, "}", ""]
         (self._directory / "bird.conf").write_text("\n".join(lines))
         command = ["bird", "-f", "-c", "bird.conf", "-s", "bird.ctl", "-P", "bird.pid"]

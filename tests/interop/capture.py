@@ -99,7 +99,7 @@ class Capture:
         with PcapReader(str(file)) as frames:
             for frame in frames:
                 if UDP in frame:
-                    self._datagram(frame[layer].src, frame[layer].dst, bytes(frame[UDP].payload))
+                    self._record_datagram(frame[layer].src, frame[layer].dst, bytes(frame[UDP].payload))
                 elif TCP in frame:
                     segment = frame[TCP]
                     key = (frame[layer].src, segment.sport, frame[layer].dst, segment.dport)
@@ -112,7 +112,7 @@ class Capture:
                         payloads = self._streams.setdefault(key, {})
                         payloads[segment.seq] = bytes(segment.payload)[:size]
 
-    def _datagram(self, source: str, target: str, sealed: bytes) -> None:
+    def _record_datagram(self, source: str, target: str, sealed: bytes) -> None:
         plain = unseal(self.ring.key, sealed, b"")
         kind = shape(plain)
         self._seen[kind] = self._seen.get(kind, 0) + 1
@@ -123,8 +123,8 @@ class Capture:
             {"from": self.names[source], "to": self.names[target], "holds": kind, "plain": plain.hex()}
         )
 
-    def streams(self) -> Iterator[dict[str, str]]:
-        """Both directions of each stream; of those that failed, what there was."""
+    def _collect_streams(self) -> Iterator[dict[str, str]]:
+        """Both directions of each stream; of those that failed, what there was. The first also goes into `sealed`."""
         kept: dict[str, int] = {}
         for source, sport, target, dport in self._opened:
             sent = self._joined(source, sport, target, dport)
@@ -145,13 +145,14 @@ class Capture:
 
     def write(self, name: str) -> None:
         """Keep it as a fixture."""
+        streams = list(self._collect_streams())
         content = {
             "program": self.ring.program,
             "captured_by": "python -m tests.interop.capture",
             "key": self.ring.key.hex(),
             "sealed": self.sealed,
             "datagrams": self.datagrams,
-            "streams": list(self.streams()),
+            "streams": streams,
         }
         TARGET.mkdir(parents=True, exist_ok=True)
         (TARGET / f"{name}.json").write_text(json.dumps(content, indent=1) + "\n")
@@ -167,7 +168,7 @@ async def talk_serf(a: Peer, b: Peer, c: Peer) -> None:
         await anyio.run_process([*a.network.hosts[a.name].enter, "serf", *words], check=False)
 
 
-async def scene(peers: list[Peer], talk: Callable[[Peer, Peer, Peer], Awaitable[None]]) -> None:
+async def play_scene(peers: list[Peer], talk: Callable[[Peer, Peer, Peer], Awaitable[None]]) -> None:
     """Meet, talk, die, come back, say goodbye."""
     a, b, c = peers
     async with anyio.create_task_group() as tasks:
@@ -234,7 +235,7 @@ def capture(name: str, ring: Ring) -> None:
                 ]
             for member in members:
                 member.key = ring.key
-            anyio.run(scene, members, talk_memberlist if ring.version else talk_serf)
+            anyio.run(play_scene, members, talk_memberlist if ring.version else talk_serf)
         finally:
             listener.terminate()
             listener.wait()

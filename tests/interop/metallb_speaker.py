@@ -93,9 +93,9 @@ class Speaker:
             wire.bind((link.name, ARP))
             wire.setblocking(False)
             self.sockets[link.name] = wire, bytes.fromhex((link / "address").read_text().replace(":", ""))
-            asyncio.get_running_loop().add_reader(wire, self.asked, wire, self.sockets[link.name][1])
+            asyncio.get_running_loop().add_reader(wire, self.answer_arp, wire, self.sockets[link.name][1])
 
-    def asked(self, wire, own):
+    def answer_arp(self, wire, own):
         data, source = wire.recvfrom(2048)
         if source[2] == PACKET_OUTGOING or len(data) < 42 or data[20:22] != b"\0\1":
             return
@@ -150,7 +150,7 @@ class Speaker:
             ]
         return "\n".join(lines) + "\n"
 
-    def changed(self, store, change):
+    def apply_change(self, store, change):
         if isinstance(change, Upserted):
             store[change.obj.metadata.key] = change.obj
         elif isinstance(change, Deleted):
@@ -162,7 +162,7 @@ def say(event, **fields):
     print(json.dumps({"event": event, **fields}), flush=True)
 
 
-async def ring(speaker, process):
+async def follow_ring(speaker, process):
     """Follow the events of the member."""
     while line := await process.stdout.readline():
         told = json.loads(line)
@@ -215,7 +215,7 @@ async def main():
         ended = asyncio.Event()
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, ended.set)
-        tasks = [asyncio.create_task(ring(speaker, process))]
+        tasks = [asyncio.create_task(follow_ring(speaker, process))]
         others = " ".join(pod.status.pod_ip for pod in pods if pod.status.pod_ip)
         process.stdin.write(f"join {others}\n".encode())
         for kind, what, store in (
@@ -224,7 +224,7 @@ async def main():
             *([("nodes", Node, speaker.nodes)] if recent and not args.ignore_exclude_lb else []),
         ):
             reflector = Reflector(client, f"/api/v1/{kind}", what, rng=random.Random())
-            tasks.append(asyncio.create_task(reflector.run(partial(speaker.changed, store))))
+            tasks.append(asyncio.create_task(reflector.run(partial(speaker.apply_change, store))))
         if recent:
             peers, _ = await client.list(
                 f"/apis/metallb.io/v1beta2/namespaces/{client.namespace}/bgppeers", dict

@@ -172,13 +172,13 @@ class Scenario:
         self.record.figures["assembled"] = await self.all_alive(begin, ASSEMBLED_S)
 
     async def stay_calm(self) -> None:
-        with self.no_complaints():
+        with self.expect_no_complaints():
             await anyio.sleep(CALM_S)
             assert not (others := await self.who_disagrees()), others
 
     async def change_key(self) -> None:
         """The way that memberlist and serf describe: everywhere add, then use, then remove."""
-        with self.no_complaints():
+        with self.expect_no_complaints():
             for what, key in (("add", OTHER_KEY), ("use", OTHER_KEY), ("remove", KEY)):
                 async with anyio.create_task_group() as tasks:
                     for peer in self.peers:
@@ -190,7 +190,7 @@ class Scenario:
             peer.key = OTHER_KEY
 
     @contextmanager
-    def no_complaints(self) -> Iterator[None]:
+    def expect_no_complaints(self) -> Iterator[None]:
         """Meanwhile nobody suspects, refutes or rejects anything."""
         for peer in self.peers:
             peer.complaints.clear()

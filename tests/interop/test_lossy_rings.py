@@ -131,7 +131,8 @@ async def run_all(logs: Path, rng: random.Random) -> dict[str, dict[str, int]]:
         ring_logs = logs / str(kind).replace(" ", "-")
         ring_logs.mkdir()
         async with scenario(kind, ring_logs, wire=True) as ring:
-            counted[str(kind)] = {"seconds": round(LOSS_S), **await suffer(ring, rng)}
+            counts = await suffer(ring, rng)
+            counted[str(kind)] = {"seconds": round(LOSS_S), **counts}
 
     async def short(kind: Kind) -> None:
         total: Counter[str] = Counter()

@@ -108,7 +108,7 @@ def ours(key: bytes = KEY) -> Ring:
     )
 
 
-async def event(of: Ring, kind: type[T], wanted: Callable[[T], bool] = lambda _: True) -> T:
+async def take_event(of: Ring, kind: type[T], wanted: Callable[[T], bool] = lambda _: True) -> T:
     with anyio.fail_after(PATIENCE_S):
         async for happened in of.events:
             if isinstance(happened, kind) and wanted(happened):
@@ -121,7 +121,7 @@ async def test_serf_takes_us_for_one_of_its_own_until_we_vanish(tmp_path: Path) 
     async with serf(tmp_path) as agent:
         async with ours() as ring:
             assert (await ring.join([agent.endpoint])).contacted == (agent.endpoint,)
-            joined = await event(ring, MemberJoined)
+            joined = await take_event(ring, MemberJoined)
             assert (joined.view.name, joined.view.endpoint) == ("serf", agent.endpoint)
             assert joined.view.versions.encode().hex() == "010502020505"
             await agent.sees("ours", "alive")
@@ -157,7 +157,7 @@ async def test_serfs_leave_is_seen_as_left(tmp_path: Path) -> None:
         await agent.sees("ours", "alive")
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(anyio.run_process, ["serf", "leave", f"-rpc-addr={agent.rpc}"])
-            assert (await event(ring, MemberLeft)).view.name == "serf"
+            assert (await take_event(ring, MemberLeft)).view.name == "serf"
 
 
 @pytest.mark.timeout(90)
@@ -166,7 +166,7 @@ async def test_a_killed_serf_is_seen_as_dead(tmp_path: Path) -> None:
         await ring.join([agent.endpoint])
         await agent.sees("ours", "alive")
         agent.process.kill()
-        assert (await event(ring, MemberDead)).view.name == "serf"
+        assert (await take_event(ring, MemberDead)).view.name == "serf"
 
 
 @pytest.mark.timeout(90)

@@ -11,17 +11,17 @@ CASES = Cases()
 def a_flowtable_is_reported_while_a_rule_uses_it():
     (a,) = Network(1).nodes
 
-    def reports(text: str, *limits: ResetLimit) -> None:
+    def load_and_expect(text: str, *limits: ResetLimit) -> None:
         a.nft(text)
         a.commit()
         for version in VERSIONS:
             a.take_event(Available, version=version, reset_limits=limits)
 
-    reports(
+    load_and_expect(
         """table inet plugin {
             flowtable fast { hook ingress priority 0; devices = { eth0, pod }; }
             chain forward { type filter hook forward priority 0; }
         }"""
     )
-    reports("add rule inet plugin forward ct state established flow add @fast", ResetLimit.FLOWTABLE)
-    reports("flush chain inet plugin forward")
+    load_and_expect("add rule inet plugin forward ct state established flow add @fast", ResetLimit.FLOWTABLE)
+    load_and_expect("flush chain inet plugin forward")

@@ -180,7 +180,7 @@ async def parts_are_reported(site: Site) -> None:
     assert {(each.not_spread, len(each.shares)) for each in spread} == {("kube-proxy runs in IPVS mode", 0)}
 
 
-async def maintenance_of(site: Site, node: str, owners: dict[str, str], first_port: int) -> None:
+async def play_maintenance(site: Site, node: str, owners: dict[str, str], first_port: int) -> None:
     """Connections from before it and from during it survive its end.
 
     The latter reuse ports that the node's IPVS knows.
@@ -215,7 +215,7 @@ async def play(site: Site) -> None:
     # Without TIME_WAIT, the client can reuse a port at once.
     await run(site.lab, "client", ["sh", "-c", "echo 0 > /proc/sys/net/ipv4/tcp_max_tw_buckets"])
     for first_port, node in zip((10_000, 20_000), sorted(set(owners.values())), strict=False):
-        await maintenance_of(site, node, owners, first_port)
+        await play_maintenance(site, node, owners, first_port)
     await label(site.stage, node, "true")
     await site.has_event(node, "connectionsEnded")
 

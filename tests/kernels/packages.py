@@ -25,7 +25,10 @@ def tool(name: str) -> str:
 
 
 def unpacked(version: str) -> Path:
-    """A directory with `vmlinuz`, `lib/modules` and a static `busybox`. Delete it to get Debian's latest update."""
+    """A cached directory with `vmlinuz`, `lib/modules` and a static `busybox`. It is downloaded if it is missing.
+
+    Delete it to get Debian's latest update.
+    """
     kept = cache() / f"linux-{version}"
     if not kept.exists():
         kept.parent.mkdir(parents=True, exist_ok=True)

@@ -83,7 +83,7 @@ def answers(connection: socket.socket) -> bool:
         return False
 
 
-def connects(attempt: socket.socket, address: str) -> bool:
+def try_connecting(attempt: socket.socket, address: str) -> bool:
     with attempt:
         attempt.settimeout(0.1)
         return not attempt.connect_ex((address, install.ECHO_PORT)) and answers(attempt)
@@ -96,7 +96,7 @@ async def play(lab: Lab) -> tuple[str, str]:
     owner = await announcer(stage, address, set(lab.nodes))
 
     async def forwarded() -> bool:
-        return all(connects(each, address) for each in client_sockets(lab)[:10])
+        return all(try_connecting(each, address) for each in client_sockets(lab)[:10])
 
     await until("the Service answers", forwarded)
     connections = client_sockets(lab)
@@ -131,7 +131,7 @@ async def play_on_vlan(lab: Lab) -> None:
     attempts = client_sockets(lab)
     pulled = time.monotonic()
     await set_carrier(lab, lab.plan.node(owner).data_port, up=False)
-    assert await anyio.to_thread.run_sync(any, (connects(each, address) for each in attempts))
+    assert await anyio.to_thread.run_sync(any, (try_connecting(each, address) for each in attempts))
     print(f"a new connection works {time.monotonic() - pulled:.2f} s after the loss of the carrier")
     await announcer(Stage(lab), address, set(lab.nodes) - {owner})
 

@@ -85,7 +85,7 @@ class Cluster:
 
         await until(f"Service web {what}", there, SOON_S)
 
-    async def controllers(self, count):
+    async def scale_controllers(self, count):
         path = f"/apis/apps/v1/namespaces/{NAMESPACE}/deployments/controller"
         await self.lab.api.patch(path, {"spec": {"replicas": count}}, dict)
 

@@ -67,7 +67,7 @@ class User:
         words = "migrate", "-n", self.metallb.namespace, "--timeout=90", *flags
         return await self.run(sys.executable, "-m", "vipring", *words, **how)
 
-    async def typed(self, *flags):
+    async def migrate_by_hand(self, *flags):
         """Run what a dry run prints."""
         before = await self.installed()
         script = self.lab.run_dir / "move.sh"
@@ -126,7 +126,7 @@ class User:
         await until("other nodes answer", settled, 30)
         assert self.addresses.items() <= (await self.stage.services()).items()
 
-    async def vipring_works(self):
+    async def exercise_vipring(self):
         await self.all_is_kept()
         assert json.loads(await self.migrate("--yes", "--json"))["steps"] == []
         assert "metallb/" not in await self.kubectl("get pods -o jsonpath={..image}")

@@ -37,10 +37,10 @@ class Limited(Release):
     def apply(self, kind, **spec):
         self.kubectl("apply", "-f", "-", stdin=json.dumps(thing(kind, "", "tight", spec=spec)))
 
-    def limit(self, memory):
+    def set_limit(self, memory):
         self.apply("LimitRange", limits=[{"type": "Container", "max": {"memory": memory}}])
 
-    def quota(self, hard):
+    def set_quota(self, hard):
         self.apply("ResourceQuota", hard=hard)
         eventually(
             "the quota is in force",
@@ -50,16 +50,16 @@ class Limited(Release):
             60,
         )
 
-    def baseline(self):
+    def enforce_baseline(self):
         self.kubectl("label", "namespace", self.helm.namespace, "pod-security.kubernetes.io/enforce=baseline")
 
     def follow(self, message):
         self.kubectl(*shlex.split(re.search("`kubectl (.*?)`", message)[1]))
 
-    def rolls_out(self, count):
-        """Wait until the workloads have `count` Pods, which are all up to date."""
+    def roll_out(self, count):
+        """Report Pods as ready until the workloads have `count` Pods, which are all up to date."""
 
-        def done():
+        def mark_ready_and_check():
             pods = self.kubectl.json("pods", "--selector=!job-name")["items"]
             for pod in pods:
                 if not is_ready(pod):
@@ -74,7 +74,7 @@ class Limited(Release):
             )
             return updated == len(pods) == count and all(map(is_ready, pods))
 
-        eventually("all Pods are new and ready", done, 120)
+        eventually("all Pods are new and ready", mark_ready_and_check, 120)
 
 
 @pytest.fixture
@@ -96,7 +96,7 @@ def limited(plane, jobs, tmp_path):
         release.kubectl("create", "-f", "-", stdin="\n".join(map(json.dumps, nodes)))
         release.kubectl("taint", "nodes", "--all", "node.kubernetes.io/not-ready-")
         release.kubectl("create", "namespace", release.helm.namespace)
-        release.limit("256Mi")
+        release.set_limit("256Mi")
         return release
 
     return limited
@@ -104,7 +104,7 @@ def limited(plane, jobs, tmp_path):
 
 def test_migrate_and_its_dry_run_refuse_alike(plane, limited, capfd):
     old = limited("helm4").install(without=["BGPPeer"])
-    old.rolls_out(4)
+    old.roll_out(4)
     before = old.state()
 
     def refusals(*flags):
@@ -122,37 +122,37 @@ def test_migrate_and_its_dry_run_refuse_alike(plane, limited, capfd):
 
     assert refusal().endswith("container controller, because max.memory is 256Mi: raise it to 512Mi")
     assert not refusals("--dry-run", "--skip-admission")
-    old.limit("512Mi")
-    old.baseline()
+    old.set_limit("512Mi")
+    old.enforce_baseline()
     old.follow(refusal())
-    old.quota({"limits.cpu": "8"})
+    old.set_quota({"limits.cpu": "8"})
     assert "without limits.cpu (controller, speaker): remove that key" in refusal()
-    old.quota({"limits.memory": "1791Mi", "pods": "5"})
+    old.set_quota({"limits.memory": "1791Mi", "pods": "5"})
     assert refusal().endswith(
         "(2 controllers, 3 speakers), because limits.memory is 1791Mi: raise it to 1792Mi"
     )
-    old.quota({"limits.memory": "1792Mi", "pods": "5"})
+    old.set_quota({"limits.memory": "1792Mi", "pods": "5"})
     assert not refusals("--dry-run")
     migrate(plane, old.helm.namespace, *(f"--skip-node={name}" for name in NODES))
     assert SUGGESTION in capfd.readouterr().err.splitlines()[-1]
-    old.rolls_out(5)
+    old.roll_out(5)
 
 
 def test_helm_leaves_metallb_running_until_the_documented_values_fit(limited):
     old = limited("helm3", "frr-k8s").install(without=["BGPPeer"])
-    old.rolls_out(8)
+    old.roll_out(8)
     before = old.state()
     small = yaml.safe_load(SMALL)
     said = old.refused(REPORTER)
     assert re.findall(r"rejects the container (\w+)", said) == ["controller", "reporter"]
-    old.quota({"limits.memory": "2Gi"})
+    old.set_quota({"limits.memory": "2Gi"})
     assert "It needs limits.memory=128Mi, and 2Gi of 2Gi are used" in old.refused(REPORTER, values=small)
     # The new Pods fit only because those of frr-k8s end.
-    old.quota({"limits.memory": "2176Mi"})
+    old.set_quota({"limits.memory": "2176Mi"})
     old.refused(REPORTER, "--set=image.repository=missing", "--timeout=5s", values=small)
     assert SUGGESTION not in old.upgrade(REPORTER, values=small)
     old.runs_vipring(before)
-    old.rolls_out(7)
+    old.roll_out(7)
 
 
 def test_a_refused_installation_can_be_repeated(limited, jobs):
@@ -161,8 +161,8 @@ def test_a_refused_installation_can_be_repeated(limited, jobs):
     bounds = {"type": "Container", "max": {"memory": "256Mi"}, "min": {"cpu": "60m"}}
     new.apply("LimitRange", limits=[bounds])
     assert "requests.cpu=50m, and the minimum is 60m" in new.helm("install", "metallb", CHART, fails=True)
-    new.baseline()
-    new.quota({"pods": "6"})
+    new.enforce_baseline()
+    new.set_quota({"pods": "6"})
     new.helm(
         "install",
         "metallb",
@@ -177,25 +177,25 @@ def test_a_refused_installation_can_be_repeated(limited, jobs):
     assert "(3 speakers, 2 controllers, 2 reporters), because pods is 6: raise it to 7" in jobs.logs[-1]
     new.follow(jobs.logs[-1])
     new.apply("LimitRange", limits=[bounds | {"min": {"cpu": "20m"}}])
-    new.quota({"pods": "7"})
+    new.set_quota({"pods": "7"})
     new.upgrade("--install", REPORTER, values=small)
-    new.rolls_out(7)
+    new.roll_out(7)
 
 
 def test_an_upgrade_needs_room_for_one_more_pod_and_only_if_it_replaces_any(limited):
     old = limited("helm4")
-    old.limit("512Mi")
+    old.set_limit("512Mi")
     old.helm("install", "metallb", released.sources(WITHOUT_THE_CHECK) / "manifests/chart", "--no-hooks")
-    old.rolls_out(5)
+    old.roll_out(5)
     upgrade = "--reuse-values", "--set=controller.logLevel=debug"
-    old.quota({"limits.memory": "2303Mi"})
+    old.set_quota({"limits.memory": "2303Mi"})
     assert "raise it to 2304Mi" in old.refused(*upgrade)
-    old.quota({"limits.memory": "2304Mi"})
+    old.set_quota({"limits.memory": "2304Mi"})
     assert SUGGESTION in old.upgrade(*upgrade)
-    old.rolls_out(5)
+    old.roll_out(5)
 
-    old.quota({"limits.memory": "2303Mi"})
-    old.baseline()
+    old.set_quota({"limits.memory": "2303Mi"})
+    old.enforce_baseline()
     old.upgrade(*upgrade)
     # Without the check, Kubernetes does reject the Pod.
     unchecked = {"hook": {"args": ["--skip-admission"], "resources": {"limits": {"memory": "256Mi"}}}}
@@ -218,4 +218,4 @@ def test_without_lookup_the_hook_reads_the_limits_on_request(limited, jobs, tmp_
     assert "raise it to 512Mi" in jobs.logs[-1]
     values.write_text(WITHOUT_LOOKUP + SMALL)
     assert sync(new, CHART, f"--values={values}")
-    new.rolls_out(5)
+    new.roll_out(5)

@@ -165,16 +165,19 @@ def test_kubectl_applies_the_rendered_chart_again_and_the_hook_keeps_no_right(cl
 
     new.kubectl.deadline_s = 120
     # This Job stays under the name that it has in charts up to 0.5.0.
-    new.kubectl("wait", apply("--is-upgrade"), "--for=condition=Complete", "--timeout=120s")
+    job = apply("--is-upgrade")
+    new.kubectl("wait", job, "--for=condition=Complete", "--timeout=120s")
     lasting = new.lasting()
     apply("--set=image.repository=missing")
     for _ in range(2):
-        ends_without_rights(apply(*CHANGES), "delete")
+        job = apply(*CHANGES)
+        ends_without_rights(job, "delete")
     assert len(jobs.logs) == 3
     assert new.lasting() == lasting
 
     new.kubectl("create", "secret", "generic", "empty")
-    ends_without_rights(apply("--set=speaker.secretName=empty"), "condition=Failed")
+    job = apply("--set=speaker.secretName=empty")
+    ends_without_rights(job, "condition=Failed")
     assert "has no key secretkey" in jobs.logs[-1]
 
 

@@ -55,7 +55,7 @@ class Services:
         for name in names:
             self.api.post(SERVICES, service(name, type="LoadBalancer"))
 
-    def check_all_served(self) -> bool:
+    def record_and_check_all_served(self) -> bool:
         items = [one for one in self.api.get(SERVICES)["items"] if one["spec"]["type"] == "LoadBalancer"]
         shown = {
             one["metadata"]["name"]: entry["ip"]
@@ -69,7 +69,7 @@ class Services:
 
     def serve(self, *names: str) -> None:
         self.create(*names)
-        eventually("every Service has an address", self.check_all_served, 90)
+        eventually("every Service has an address", self.record_and_check_all_served, 90)
 
 
 @pytest.fixture(scope="module")

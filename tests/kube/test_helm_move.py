@@ -48,7 +48,10 @@ class HelmUser(User):
         await anyio.to_thread.run_sync(metallb_chart.install, self._helm, kubectl, chart, objects)
 
     async def installed(self):
-        """Without what stays by design: Helm's records, vipring's Lease, and status CRDs that this MetalLB lacks."""
+        """Without what stays by design: Helm's records, vipring's Lease, and status CRDs that this MetalLB lacks.
+
+        The first call caches the names of the objects, to tell later which of them are new.
+        """
         found = await super().installed()
         self._first = self._first or set(found)
         peers = next(tree for ref, tree in found.items() if ref.name == "bgppeers.metallb.io")

@@ -26,11 +26,11 @@ async def test_from_the_manifests_after_a_wrong_image_and_back_by_hand(tmp_path)
         await user.all_is_kept()
         with answering("y") as terminal:
             await user.migrate("--image=vipring/vipring:other", stdin=terminal)
-        await user.vipring_works()
+        await user.exercise_vipring()
         needed = "namespace/metallb-system serviceaccount/speaker secret/memberlist crd/bgppeers.metallb.io"
         for each in json.loads(await user.kubectl(f"get {needed} -o json"))["items"]:
             assert each["metadata"]["annotations"]["kustomize.toolkit.fluxcd.io/prune"] == "disabled"
-        await user.typed("--back", f"--files={tmp_path}")
+        await user.migrate_by_hand("--back", f"--files={tmp_path}")
         await user.kubectl("label daemonset speaker kustomize.toolkit.fluxcd.io/name-")
 
 
@@ -42,8 +42,8 @@ async def test_from_helm_with_frr_k8s_by_hand_and_back():
             await user.apply([thing("LimitRange", "lb", "limits", spec={"limits": limits})])
             if most == "256Mi":
                 assert "raise it to 512Mi" in await user.migrate("--yes", "--json", status=1)
-        await user.typed()
-        await user.vipring_works()
+        await user.migrate_by_hand()
+        await user.exercise_vipring()
         assert not await user.kubectl("get frrconfigurations,validatingwebhookconfigurations -o name")
         await user.apply([thing("ServiceL2Status", "lb", "of-another-node")])
         await user.migrate("--back", "--yes")

@@ -49,14 +49,14 @@ async def test_a_router_that_refuses_the_new_speakers_stops_the_move_after_one_n
             pods = json.loads(await user.kubectl("get pods -l component=speaker -o json"))["items"]
             return {pod["spec"]["nodeName"] for pod in pods if "vipring" in str(pod["spec"])}
 
-        async def stopped(*flags):
+        async def migrate_until_stopped(*flags):
             return json.loads(await user.migrate("--yes", "--json", *flags, status=1))
 
         await lab.wait(all_three, 60, "three next hops")
         assert (await lab.run("frr", ["sh", "-c", REFUSE]))[0] == 0
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(count)
-            (refusal,) = (await stopped())["refusals"]
+            (refusal,) = (await migrate_until_stopped())["refusals"]
             assert f"--skip-peer {ABSENT}" in refusal
 
             # The controller starts under the long time limit.
@@ -64,11 +64,11 @@ async def test_a_router_that_refuses_the_new_speakers_stops_the_move_after_one_n
             (tmp_path / "begin.sh").write_text(script.partition("Replace the speaker on")[0])
             await user.run("sh", str(tmp_path / "begin.sh"))
 
-            problem = (await stopped("--skip-peer=absent", "--timeout=15"))["problem"]
+            problem = (await migrate_until_stopped("--skip-peer=absent", "--timeout=15"))["problem"]
             assert problem.startswith(
                 f"after 15 s: n1 has no BGP session with {ROUTER}:179 (connection refused)"
             )
-            await stopped("--skip-peer=absent", "--timeout=2")
+            await migrate_until_stopped("--skip-peer=absent", "--timeout=2")
             assert await moved() == {"n1"}
 
             (tmp_path / "rest.sh").write_text(

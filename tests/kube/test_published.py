@@ -223,9 +223,8 @@ async def releaser(user: User, tmp_path_factory: pytest.TempPathFactory) -> Asyn
         }
         await found("cosign generate-key-pair", found.home)
         await found("sha256sum vipring-image*.tar > ~/tested.sha256")
-        assert "image: building" not in await found(
-            "make push TESTED=$HOME/tested.sha256 SIGN=$HOME/cosign.key"
-        )
+        said = await found("make push TESTED=$HOME/tested.sha256 SIGN=$HOME/cosign.key")
+        assert "image: building" not in said
         # The push had only Helm's login. From here on, cosign needs one of its own.
         found.variables["DOCKER_CONFIG"] = str(
             Path((await found("helm env HELM_REGISTRY_CONFIG")).strip()).parent
@@ -341,7 +340,7 @@ def registries_block(word: str) -> str:
     return found
 
 
-async def user_in(lab: Lab, running: Registry, home: Path, helm: str) -> User:
+async def set_up_user(lab: Lab, running: Registry, home: Path, helm: str) -> User:
     """A user on the lab's client, with a key for signatures."""
     found = User(home, running, helm, lab.entrance(CLIENT.name))
     for name in ("cosign", "syft"):
@@ -404,7 +403,7 @@ async def test_nodes_install_from_a_registry_without_nested_paths(tmp_path: Path
         Lab(2, settings=KUBELETS) as lab,
         flat_registry(tmp_path / "registry", str(STRANGER.address), lab.entrance(STRANGER.name)) as running,
     ):
-        user = await user_in(lab, running, tmp_path, "helm4")
+        user = await set_up_user(lab, running, tmp_path, "helm4")
         await configure_containerd(lab, user, registries_block("ca.crt"))
         assert "set SSL_CERT_DIR" in await user("env -u SSL_CERT_DIR make push", fails=True)
         await user("echo $TOKEN | helm registry login $HOST --username=$ACCOUNT --password-stdin")
@@ -430,7 +429,7 @@ async def test_nodes_install_from_a_registry_without_tls(tmp_path: Path) -> None
             enter=lab.entrance(STRANGER.name),
         ) as running,
     ):
-        user = await user_in(lab, running, tmp_path, "helm3")
+        user = await set_up_user(lab, running, tmp_path, "helm3")
         await user(f"kubectl run early --image={user.image}")
 
         async def is_refused() -> bool:

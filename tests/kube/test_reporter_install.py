@@ -308,13 +308,13 @@ class Nodes:
         template = {"metadata": {"annotations": {"revision": str(revision)}}}
         generation = self.api.patch(DEPLOYMENT, {"spec": {"template": template}})["metadata"]["generation"]
 
-        def finished():
+        def run_pods_and_check():
             self.run_pods()
             status = self.api.get(DEPLOYMENT)["status"]
             counts = [status.get(key) for key in ("replicas", "updatedReplicas", "availableReplicas")]
             return status.get("observedGeneration", 0) >= generation and counts == [2, 2, 2]
 
-        eventually(f"rollout {revision}", finished)
+        eventually(f"rollout {revision}", run_pods_and_check)
         return sorted(self.run_pods())
 
 
@@ -323,7 +323,8 @@ def test_rollouts_finish_and_leave_the_replicas_on_different_nodes_if_there_are_
     nodes = Nodes(api)
     try:
         nodes.add("large", 64)
-        assert nodes.roll_out(0) == nodes.roll_out(1) == ["large", "large"]
+        for revision in (0, 1):
+            assert nodes.roll_out(revision) == ["large", "large"]
         # The scheduler's scores prefer the large one.
         nodes.add("small", 1)
         for revision in (2, 3, 4):

@@ -70,7 +70,7 @@ class Account:
         assert prefix, answer["message"]
         return message
 
-    def pod(self, *conditions, labels=None, owner=OWNER, **spec):
+    def create_pod(self, *conditions, labels=None, owner=OWNER, **spec):
         """A running Pod. The conditions change those of a ready one."""
         labels = {"app": "web", **(labels or {})}
         metadata = {"name": next(NAMES), "labels": labels, "ownerReferences": [owner] if owner else []}
@@ -88,7 +88,7 @@ class Account:
         }
         return self.admin.patch(f"{PODS}/{metadata['name']}/status", {"status": status})
 
-    def status(self, pod, body, media=STRATEGIC):
+    def patch_status(self, pod, body, media=STRATEGIC):
         return self.write("PATCH", f"{PODS}/{pod['metadata']['name']}/status", body, media)
 
     def send(self, write):
@@ -104,7 +104,7 @@ class Account:
     def unmark(self, pod):
         return self.send(writes.unmark(Pod.of(msgspec.convert(pod, wire.Pod))))
 
-    def slice(self, size=3, *, labels=None, name=None):
+    def create_slice(self, size=3, *, labels=None, name=None):
         labels = dict([MANAGED_BY.split("=")]) if labels is None else labels
         endpoints = [
             {
@@ -179,24 +179,24 @@ def account(plane, api, kubectl):
     own = Api(Endpoint(plane.url, plane.token_of(NAMESPACE, "reporter"), plane.ca_pem, plane.kubeconfig))
     with own.http:
         found = Account(api, own)
-        pod = found.pod()
-        foreign = found.slice(labels={})
+        pod = found.create_pod()
+        foreign = found.create_slice(labels={})
 
-        def in_force():
+        def try_forbidden_writes():
             answers = (
-                found.status(pod, {}),
+                found.patch_status(pod, {}),
                 found.edit(foreign),
                 found.write("POST", EVENTS, event(reason="X")),
                 found.write("PATCH", MAP, writes.forbidden("x"), MERGE, dryRun="All"),
             )
             return not {"allowed", "RBAC"} & set(answers)
 
-        eventually("the policies refuse", in_force)
+        eventually("the policies refuse", try_forbidden_writes)
         yield found
 
 
 def test_a_pod_is_marked_unmarked_and_marked_again(account, api):
-    pod = account.pod()
+    pod = account.create_pod()
     path = f"{PODS}/{pod['metadata']['name']}"
     for write, wanted in [(account.mark, MARK), (account.unmark, REMOVAL), (account.mark, MARK)]:
         assert write(pod) == "allowed"
@@ -206,11 +206,13 @@ def test_a_pod_is_marked_unmarked_and_marked_again(account, api):
 
 
 def test_the_second_replicas_write_is_a_conflict_and_no_refusal(account):
-    pod = account.pod()
-    marked = account.pod(MARK)
-    tree = account.slice()
+    pod = account.create_pod()
+    marked = account.create_pod(MARK)
+    tree = account.create_slice()
     for wanted in ("allowed", "conflict"):
-        assert {account.mark(pod), account.unmark(marked), account.set_ready(tree, [0], False)} == {wanted}
+        assert account.mark(pod) == wanted
+        assert account.unmark(marked) == wanted
+        assert account.set_ready(tree, [0], False) == wanted
 
 
 FORBIDDEN = {
@@ -234,7 +236,7 @@ FORBIDDEN = {
 @pytest.mark.parametrize(("before", "write"), [((), MARK), ((MARK,), REMOVAL)], ids=["mark", "removal"])
 def test_nothing_else_of_a_pod_changes_with_an_allowed_write(account, what, before, write):
     part, change = FORBIDDEN[what]
-    assert f"a Pod's {part}" in account.status(account.pod(*before), conditions(write, **change))
+    assert f"a Pod's {part}" in account.patch_status(account.create_pod(*before), conditions(write, **change))
 
 
 NOT_READY = {"type": "Ready", "status": "False", "reason": "ContainersNotReady"}
@@ -266,7 +268,7 @@ TRANSITIONS = {
 @pytest.mark.parametrize("what", TRANSITIONS)
 def test_other_changes_of_conditions_are_refused(account, what):
     before, written, message = TRANSITIONS[what]
-    assert message in account.status(account.pod(*before), conditions(*written))
+    assert message in account.patch_status(account.create_pod(*before), conditions(*written))
 
 
 @pytest.mark.parametrize(("status", "answer"), [("True", "allowed"), ("False", "gates"), (None, "gates")])
@@ -274,15 +276,17 @@ def test_a_mark_is_removed_only_while_the_readiness_gates_are_true(account, stat
     names = [f"example.com/gate-{number}" for number in range(MAX_GATES)]
     found = [{"type": name, "status": "True"} for name in names[:-1]]
     found += [{"type": names[-1], "status": status}] if status else []
-    pod = account.pod(MARK, *found, readinessGates=[{"conditionType": name} for name in names])
+    pod = account.create_pod(MARK, *found, readinessGates=[{"conditionType": name} for name in names])
     assert answer in account.unmark(pod)
 
 
 def test_other_kinds_of_patch_are_confined_too(account):
-    pod = account.pod()
-    assert "of the condition Ready" in account.status(pod, [add("/status/conditions/-", MARK)], JSON_PATCH)
-    assert "only the condition Ready" in account.status(pod, conditions(MARK), MERGE)
-    assert "only the condition Ready" in account.status(pod, {"status": {"conditions": None}}, MERGE)
+    pod = account.create_pod()
+    assert "of the condition Ready" in account.patch_status(
+        pod, [add("/status/conditions/-", MARK)], JSON_PATCH
+    )
+    assert "only the condition Ready" in account.patch_status(pod, conditions(MARK), MERGE)
+    assert "only the condition Ready" in account.patch_status(pod, {"status": {"conditions": None}}, MERGE)
     applied = {"apiVersion": "v1", "kind": "Pod", "status": {"phase": "Failed"}}
     path = f"{PODS}/{pod['metadata']['name']}/status"
     assert "a Pod's status" in account.write("PATCH", path, applied, APPLY, fieldManager="x", force="true")
@@ -319,18 +323,18 @@ MARKED = {
 @pytest.mark.parametrize("what", SPARED)
 def test_some_pods_are_marked_only_with_the_label(account, what):
     pod, message = SPARED[what]
-    assert message in account.mark(account.pod(**pod))
-    assert message in account.mark(account.pod(labels={LABEL: "yes"}, **pod))
-    assert account.mark(account.pod(labels={LABEL: "true"}, **pod)) == "allowed"
-    assert account.unmark(account.pod(MARK, **pod)) == "allowed"
+    assert message in account.mark(account.create_pod(**pod))
+    assert message in account.mark(account.create_pod(labels={LABEL: "yes"}, **pod))
+    assert account.mark(account.create_pod(labels={LABEL: "true"}, **pod)) == "allowed"
+    assert account.unmark(account.create_pod(MARK, **pod)) == "allowed"
 
 
 @pytest.mark.parametrize("what", MARKED)
 def test_the_others_are_marked_unless_they_opt_out(account, what):
     pod = MARKED[what]
-    assert account.mark(account.pod(**pod)) == "allowed"
-    assert f"{LABEL}=false" in account.mark(account.pod(labels={LABEL: "false"}, **pod))
-    assert account.unmark(account.pod(MARK, labels={LABEL: "false"}, **pod)) == "allowed"
+    assert account.mark(account.create_pod(**pod)) == "allowed"
+    assert f"{LABEL}=false" in account.mark(account.create_pod(labels={LABEL: "false"}, **pod))
+    assert account.unmark(account.create_pod(MARK, labels={LABEL: "false"}, **pod)) == "allowed"
 
 
 def test_a_large_pod_is_within_the_cost_limit(account, api):
@@ -340,14 +344,14 @@ def test_a_large_pod_is_within_the_cost_limit(account, api):
     ]
     mounts = container("", *paths, readOnly=True)["volumeMounts"] + container("", *scratch)["volumeMounts"]
     containers = [container(f"web-{number}") | {"volumeMounts": mounts} for number in range(25)]
-    pod = account.pod(volumes=volumes, containers=containers[:20], initContainers=containers[20:])
+    pod = account.create_pod(volumes=volumes, containers=containers[:20], initContainers=containers[20:])
     assert account.mark(pod) == "allowed"
     assert account.unmark(api.get(f"{PODS}/{pod['metadata']['name']}")) == "allowed"
 
 
 @pytest.mark.parametrize("size", [1, 100, 1000])
 def test_all_endpoints_of_a_slice_may_change_at_once(account, api, size):
-    tree = account.slice(size)
+    tree = account.create_slice(size)
     for ready in (False, True):
         assert account.set_ready(tree, range(size), ready) == "allowed"
         tree = api.get(f"{SLICES}/{tree['metadata']['name']}")
@@ -357,7 +361,9 @@ def test_all_endpoints_of_a_slice_may_change_at_once(account, api, size):
 
 @pytest.mark.parametrize(("size", "index"), [(10, 9), (11, 10), (101, 100), (1000, 567), (1000, 999)])
 def test_every_endpoint_is_compared(account, size, index):
-    assert "of an endpoint" in account.edit(account.slice(size), add(f"/endpoints/{index}/nodeName", "n2"))
+    assert "of an endpoint" in account.edit(
+        account.create_slice(size), add(f"/endpoints/{index}/nodeName", "n2")
+    )
 
 
 EDITS = {
@@ -382,19 +388,21 @@ EDITS = {
 @pytest.mark.parametrize("what", EDITS)
 def test_nothing_else_of_a_slice_changes(account, what):
     operation, message = EDITS[what]
-    assert message in account.edit(account.slice(), add("/endpoints/1/conditions/ready", False), operation)
+    assert message in account.edit(
+        account.create_slice(), add("/endpoints/1/conditions/ready", False), operation
+    )
 
 
 def test_an_empty_slice_gets_no_endpoint(account):
     assert "of an endpoint" in account.edit(
-        account.slice(0), add("/endpoints", [{"addresses": ["198.19.9.9"]}])
+        account.create_slice(0), add("/endpoints", [{"addresses": ["198.19.9.9"]}])
     )
 
 
 @pytest.mark.parametrize("manager", [None, "endpointslicemirroring-controller.k8s.io"])
 def test_the_slices_of_others_do_not_change(account, manager):
     key, ours = MANAGED_BY.split("=")
-    tree = account.slice(labels={key: manager} if manager else {})
+    tree = account.create_slice(labels={key: manager} if manager else {})
     assert "own controller" in account.set_ready(tree, [0], False)
     assert "own controller" in account.edit(tree, add(f"/metadata/labels/{key.replace('/', '~1')}", ours))
 
@@ -449,7 +457,7 @@ async def test_the_dry_runs_are_refused_with_the_prefix_and_only_for_this_accoun
     own["metadata"]["name"] = "reporter-a"
     api.post(f"/api/v1/namespaces/{NAMESPACE}/pods", own)
     # As on k0s, the slice of the API servers has a generated name.
-    account.slice(labels={"kubernetes.io/service-name": "kubernetes"}, name="kubernetes-x7k2p")
+    account.create_slice(labels={"kubernetes.io/service-name": "kubernetes"}, name="kubernetes-x7k2p")
     async with client_of(plane.kubeconfig_of(NAMESPACE, "reporter")) as client:
         assert await policy_fault(client, NAMESPACE, "reporter-a") == ""
         assert await publication_fault(client, NAMESPACE) == ""
@@ -467,7 +475,8 @@ def test_the_data_of_the_configmap_are_added_changed_and_removed_by_one_replica(
     largest = {f"n{number}": '"' * (MAX_BYTES // 200) for number in range(200)}
     for data in ({"n1": "a", "n2": "b"}, {"n2": "c"}, largest, {}):
         write = publication(api, data)
-        assert (account.send(write), account.send(write)) == ("allowed", "conflict")
+        assert account.send(write) == "allowed"
+        assert account.send(write) == "conflict"
         assert api.get(MAP).get("data", {}) == data
 
 
@@ -520,8 +529,8 @@ def test_the_account_has_no_other_right(account):
 
 
 def test_other_verbs_and_resources_are_refused(account):
-    pod = account.pod()
-    tree = account.slice()
+    pod = account.create_pod()
+    tree = account.create_slice()
     pod_path = f"{PODS}/{pod['metadata']['name']}"
     slice_path = f"{SLICES}/{tree['metadata']['name']}"
     new = {"apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4"}

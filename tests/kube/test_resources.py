@@ -114,7 +114,7 @@ async def test_objects_arrive_one_by_one_while_processes_restart():
         )
 
         # The owner's speaker and the controller both start after the pool has gone.
-        await cluster.controllers(0)
+        await cluster.scale_controllers(0)
         await lab.api.delete(f"{POOL.path(NAMESPACE)}/fixed")
         before = (await stage.speaker_pods())[owner].metadata
         await lab.api.delete(f"/api/v1/namespaces/{NAMESPACE}/pods/{before.name}")
@@ -127,7 +127,7 @@ async def test_objects_arrive_one_by_one_while_processes_restart():
         await stage.ring_is(stage.nodes, SOON_S)
         await cluster.owned_by(owner, address)
         began = time.monotonic()
-        await cluster.controllers(1)
+        await cluster.scale_controllers(1)
         await cluster.web(
             "is not renumbered", lambda each: each.status.load_balancer.ingress[0].ip == "198.18.1.8"
         )
@@ -136,7 +136,7 @@ async def test_objects_arrive_one_by_one_while_processes_restart():
         await cluster.web("keeps its reservation", lambda each: RESERVED not in each.metadata.annotations)
 
         # All pools leave, and theirs returns after both controllers have restarted.
-        await cluster.controllers(2)
+        await cluster.scale_controllers(2)
         for name in ("mqtt", "dns", "api"):
             await lab.apply([stage.echo_service(name)])
             await stage.external_ips([name], SOON_S)
@@ -148,7 +148,7 @@ async def test_objects_arrive_one_by_one_while_processes_restart():
             return not await stage.services()
 
         await until("the Services keep their addresses", emptied, GRACE_S + SOON_S)
-        await cluster.controllers(0)
-        await cluster.controllers(2)
+        await cluster.scale_controllers(0)
+        await cluster.scale_controllers(2)
         await lab.apply(pool(addresses="198.18.1.8/29"))
         assert await stage.external_ips([*former], SOON_S) == former

@@ -107,8 +107,9 @@ async def test_after_a_restore_each_service_has_an_address_of_its_own_that_answe
         await site.lab.kill(node, KUBE_PROXY, signal.SIGTERM)
     await create(site, early)
     assert await write(site, 1) < old
-    while revision == "passes" and await write(site, 10) <= old:
-        pass
+    if revision == "passes":
+        while await write(site, 10) <= old:
+            pass
     await create(site, blog)
     found = {}
 

@@ -77,10 +77,13 @@ def install_chart(lab):
     kubectl("create", "serviceaccount", "prometheus", "--namespace=default")
     # The lab runs no controller that fills this Secret.
     annotations = kubectl.json("secret/metallb-metrics-token")["metadata"]["annotations"]
-    return {
+    tokens = {
         "metallb": kubectl("create", "token", "prometheus", "--namespace=default"),
         "own-monitor": kubectl("create", "token", annotations["kubernetes.io/service-account.name"]),
-        "manual": kubectl("create", "token", follow_the_manual(kubectl)),
+    }
+    manuals_account = follow_the_manual(kubectl)
+    return tokens | {
+        "manual": kubectl("create", "token", manuals_account),
         "no-right": kubectl("create", "token", "metallb-speaker"),
         "bad-token": "bad",
         "no-token": None,

@@ -74,7 +74,7 @@ def status(pid, field):
     return Path(f"/proc/{pid}/status").read_text().partition(f"\n{field}:")[2].split()[0]
 
 
-def capped(ending=frozenset()):
+def cap_memory(ending=frozenset()):
     """The lab has no cgroups, so each process gets the cap as a limit on its data.
 
     `peak` adds up the processes of a container.
@@ -109,7 +109,7 @@ async def test_a_tenants_largest_objects_harm_only_themselves(annotated, slices)
         await lab.apply(install.echo_objects(stage.nodes, {"web": ()}))
         await stage.ring_is(stage.nodes, 90)
         await stage.external_ips(["web"], 60)
-        before = capped()
+        before = cap_memory()
         assert len(before) == 4, "two speakers and two controllers"
 
         async def create(path, body):
@@ -161,11 +161,11 @@ async def test_a_tenants_largest_objects_harm_only_themselves(annotated, slices)
         )
         old = set().union(*before)
 
-        async def restarted():
-            now = capped(ending=old)
+        async def cap_and_check_restart():
+            now = cap_memory(ending=old)
             return len(now) == 4 and now == containers()
 
-        await until("the processes do not start again", restarted, 120)
+        await until("the processes do not start again", cap_and_check_restart, 120)
         await lab.apply([install.echo_service("later")])
         assert (await lab.api.get(f"{SERVICES}/deep", Service)).status.load_balancer.ingress
         for name in ("web", "later"):

@@ -86,7 +86,7 @@ async def probe(target: Target, path: str) -> float:
     return time.monotonic() - began
 
 
-async def withstands(target: Target, routes: list[tuple[int, str]]) -> None:
+async def flood_and_check(target: Target, routes: list[tuple[int, str]]) -> None:
     """The growth counts from before the first route."""
     before_mb = target.process.rss_mb()
     failed = []
@@ -139,7 +139,7 @@ async def inside_speaker(tmp_path: Path) -> None:
         )
         routes = [*((7472, path) for path in paths), (HTTPS_PORT, "/metrics")]
         try:
-            await withstands(Target(speaker, SPEAKER, 7472), routes)
+            await flood_and_check(Target(speaker, SPEAKER, 7472), routes)
         finally:
             stage.server.set_faults(Faults())
         assert [line for each in (speaker, *others) for line in each.events("memberDead")] == []
@@ -158,7 +158,7 @@ async def inside_controller_and_reporter(tmp_path: Path) -> None:
         await stage.until("the reporter's start", reporter.lines)
         for process, port, more in ((controller, 7473, ["/status?view=services"]), (reporter, 7474, [])):
             routes = [(port, path) for path in (*COMMON, *more)]
-            await withstands(Target(process, "127.0.0.1", port), routes)
+            await flood_and_check(Target(process, "127.0.0.1", port), routes)
 
 
 @pytest.mark.alone

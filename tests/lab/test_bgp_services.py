@@ -36,7 +36,7 @@ async def lab() -> AsyncIterator[Lab]:
         yield running
 
 
-async def policy(lab: Lab, name: str, value: str) -> None:
+async def set_policy(lab: Lab, name: str, value: str) -> None:
     path = f"{SERVICES}/{name}"
     await lab.api.patch(path, {"spec": {"externalTrafficPolicy": value}}, msgspec.Raw)
 
@@ -85,7 +85,7 @@ async def test_a_download_reaches_a_pod_through_vxlan(lab: Lab) -> None:
             await lab.wait(head, SOON_S, f"{other} passes a request on to the pod")
             sender = await download()
         assert (sender == str(lab.plan.node(other).pod_network[0])) == (other != node), f"through {other}"
-    await policy(lab, "big", "Local")
+    await set_policy(lab, "big", "Local")
     await announced_by(lab, vip, node)
     assert await download() == str(FAR_CLIENT.address)
 

@@ -459,16 +459,17 @@ class SpreadPlanner:
         wanted = {(link, node): via for link, nodes in proven.items() for node, via in nodes.items()}
         for key, neighbour in list(self._neighbours.items()):
             if wanted.get(key) != neighbour.via:
-                self._commands.append(self._neighbours.pop(key)._replace(present=False))
+                del self._neighbours[key]
+                self._commands.append(neighbour._replace(present=False))
         taken = {(key[0].version, neighbour.number) for key, neighbour in self._neighbours.items()}
         for key in sorted(wanted.keys() - self._neighbours.keys()):
-            candidates = (next(self._number_cycle) for _ in range(1, 2**HOP_BITS))
-            if number := next(
-                (candidate for candidate in candidates if (key[0].version, candidate) not in taken), 0
-            ):
-                taken.add((key[0].version, number))
-                self._neighbours[key] = NeighbourNumber(number, wanted[key])
-                self._commands.append(self._neighbours[key])
+            for _ in range(1, 2**HOP_BITS):
+                number = next(self._number_cycle)
+                if (key[0].version, number) not in taken:
+                    taken.add((key[0].version, number))
+                    self._neighbours[key] = NeighbourNumber(number, wanted[key])
+                    self._commands.append(self._neighbours[key])
+                    break
 
     def _queue_maps(self) -> None:
         self._stale.update(self._numbered)

@@ -186,7 +186,8 @@ class PodProbes:
     def handle_timer(self, now: float) -> None:
         """Count the unanswered SYNs, and send those that are due."""
         while (due := self.next_deadline()) is not None and due <= now:
-            check = self._by_number[heapq.heappop(self._queue)[1]]
+            _, number = heapq.heappop(self._queue)
+            check = self._by_number[number]
             check.due = math.inf
             if check.pending and now - due > LATE_S and not check.excused:
                 check.excused = True
@@ -202,7 +203,7 @@ class PodProbes:
     # Outputs: the SYN probes to send, and their results
 
     def next_deadline(self) -> float | None:
-        """When `handle_timer` is due."""
+        """When `handle_timer` is due. Stale entries at the top of the heap are dropped, which changes no result."""
         while self._queue:
             due, number = self._queue[0]
             if number in self._by_number and self._by_number[number].due == due:
@@ -279,7 +280,7 @@ class PodProbes:
         del self._by_number[check.number]
         self._records.end_postponement(check.node, check.namespace)
 
-    def _changed(self, check: _NamespaceProbe) -> None:
+    def _invalidate_results(self, check: _NamespaceProbe) -> None:
         if self._records.of(check.node).avoided:
             self._results = None
 
@@ -298,7 +299,7 @@ class PodProbes:
         if namespaces:
             self._answering[node] = namespaces
         if before != namespaces.get(check.namespace):
-            self._changed(check)
+            self._invalidate_results(check)
 
     def _count_miss(self, check: _NamespaceProbe, now: float) -> None:
         if check.pending and check.endpoints:
@@ -307,14 +308,14 @@ class PodProbes:
             check.misses += 1
             check.next_endpoint += 1
             if check.misses == ENDPOINT_MISSES:
-                self._changed(check)
+                self._invalidate_results(check)
             self._judge(check, now)
         # End the grace period only if a SYN was sent shortly before its end: the node may have returned while this
         # process was stalled.
         silent_at = min(now, check.sent + SILENT_S + LATE_S)
         ended = self._records.end_postponement(check.node, check.namespace, silent_at)
         if ended:
-            self._changed(check)
+            self._invalidate_results(check)
 
     def _judge(self, check: _NamespaceProbe, now: float) -> None:
         quick = self._members.missing_from_ring(check.node) and not check.outlives_speaker
@@ -337,7 +338,7 @@ class PodProbes:
         nodes = self._records.results()
         if not check.answers and check.node in nodes.silent and check.node not in nodes.in_grace:
             self._records.pods_failed(check.node, check.namespace, now)
-        self._changed(check)
+        self._invalidate_results(check)
 
     def _read_endpoints(self, check: _NamespaceProbe, now: float) -> None:
         """Reload a namespace's endpoints on a node, and choose which of them gets the next SYN probe.
@@ -379,7 +380,7 @@ class PodProbes:
         if check.endpoints is None:
             del self._by_node[check.node][check.namespace]
             self._forget(check)
-            self._changed(check)
+            self._invalidate_results(check)
         elif check.endpoints or self._is_postponed(check):
             self._set_due(check, now + self._interval(check))
 

@@ -114,7 +114,9 @@ class ResetCounts:
     def handle_timer(self, now: float) -> None:
         """Emit the summaries of dead nodes whose resets have finished, and forget expired commands."""
         ended = [node for node, summary in self._open.items() if now >= summary.due]
-        self._outputs += map(self._open.pop, ended)
+        for node in ended:
+            summary = self._open.pop(node)
+            self._outputs.append(summary)
         if self._expected_until is not None and now >= self._expected_until:
             self._expected = {}
             self._expected_until = None

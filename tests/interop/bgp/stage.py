@@ -123,12 +123,12 @@ class Stage:
         def lost():
             return [line.split()[1] for line in output.read_text().splitlines() if "Deleted" in line]
 
-        def heard():
+        def add_and_delete_probe():
             for action in ("add", "delete"):
                 host.run("ip", "route", action, probe, "dev", "eth0")
             return probe in lost()
 
-        await becomes(heard, True)
+        await becomes(add_and_delete_probe, True)
         return lambda: [destination for destination in lost() if destination != probe]
 
     async def up(self, *peers):

@@ -109,7 +109,7 @@ BROKEN = {
 }  # a table  # fmt: skip
 
 
-def signalled(router, number):
+def send_signal(router, number):
     for daemon in router._daemons.values():
         daemon.send_signal(number)
 
@@ -125,7 +125,7 @@ async def test_a_session_that_breaks_says_why_and_comes_back(tmp_path):
         }
         on.network.cut(by_event["cut"])
         for name in by_event["stop"]:
-            signalled(on.routers[name], signal.SIGSTOP)
+            send_signal(on.routers[name], signal.SIGSTOP)
         for name in by_event["clear"]:
             await on.routers[name].clear(on.address(NODE))
         for name in by_event["end"]:
@@ -139,7 +139,7 @@ async def test_a_session_that_breaks_says_why_and_comes_back(tmp_path):
         await becomes(errors, {name: expected for name, (_, _, expected) in BROKEN.items()})
         on.network.heal()
         for name in by_event["stop"]:
-            signalled(on.routers[name], signal.SIGCONT)
+            send_signal(on.routers[name], signal.SIGCONT)
         for name in by_event["end"] + by_event["kill"]:
             # FRR is configured line by line, and would reset a session that began between two lines.
             on.network.cut([name])

@@ -54,7 +54,7 @@ async def watched(on, name, *addresses):
     await becomes(at_the_router, set(addresses))
 
 
-async def behind_bird(on, *, loss=True, **neighbour):
+async def start_behind_bird(on, *, loss=True, **neighbour):
     await on.add("bird", **{"address": NODES, "bfd": DEFAULT_BFD, **neighbour})
     if loss:
         on.network.hosts["bird"].run("nft", "-f", "-", text=LOSE_FIRST_FIN)
@@ -87,7 +87,7 @@ def bfd_process(on):
 @pytest.mark.timeout(60 + 10 * RESTARTS)
 async def test_bird_takes_a_restarted_speaker_back(end, loss, tmp_path):
     async with stage(["bird"], tmp_path) as on:
-        await behind_bird(on, loss=loss)
+        await start_behind_bird(on, loss=loss)
         took = []
         for _ in range(RESTARTS):
             ended = time.monotonic()
@@ -101,7 +101,7 @@ async def test_bird_takes_a_restarted_speaker_back(end, loss, tmp_path):
 
 async def test_bird_takes_a_speaker_back_that_has_withdrawn_its_routes(tmp_path):
     async with stage(["bird"], tmp_path) as on:
-        await behind_bird(on)
+        await start_behind_bird(on)
         on.speaker.shut_down()
         await becomes(lambda: on.in_kernel("bird"), set())
         start(on, "bird")
@@ -131,7 +131,7 @@ async def test_bird_takes_a_killed_container_back_before_it_has_missed_it(tmp_pa
 @pytest.mark.essence
 async def test_changes_and_a_new_bfd_process_do_not_lock_the_node_out(tmp_path):
     async with stage(["bird"], tmp_path) as on:
-        await behind_bird(on)
+        await start_behind_bird(on)
         peer = on.peer("bird", bfd_profile="usual")
         key = on.key("bird")
         on.speaker.say(
@@ -165,7 +165,7 @@ async def test_changes_and_a_new_bfd_process_do_not_lock_the_node_out(tmp_path):
 @pytest.mark.parametrize("short", [False, True])
 async def test_after_a_real_failure_bird_needs_a_setting_and_the_status_names_it(short, tmp_path):
     async with stage(["bird"], tmp_path) as on:
-        await behind_bird(on, loss=False, short_error_wait=short)
+        await start_behind_bird(on, loss=False, short_error_wait=short)
         on.network.cut([NODE])
         await becomes(lambda: on.in_kernel("bird"), set())
         await becomes(lambda: len(logged(on, "bfdDown")), 1)

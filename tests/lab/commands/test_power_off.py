@@ -41,7 +41,8 @@ async def cut(lab, url, browser, served_since):
         return owner not in await stage.ready_nodes(SERVICE)
 
     async def pull_the_plug(_process):
-        seen.at = await lab.power_off(owner) + time.time() - time.monotonic()
+        powered_off = await lab.power_off(owner)
+        seen.at = powered_off + time.time() - time.monotonic()
 
     await stage.label(f"echo-{owner}", {install.BACKEND_LABEL: "no"})
     await until(f"the backend on {owner} is still there", only_the_address_fails_over, 20)

@@ -32,12 +32,11 @@ def compare(situations, schedules, *, shrink: bool = False, trace: bool = False)
     assert socket.if_nameindex() == [(1, "lo")], "this needs a network namespace of its own"
     site = Site()
     with virtual_clock(), patch.object(spread, "buckets", _cached_buckets):
-        return any(
-            [
-                _play_all("situations", situations, partial(_situation, site, trace=trace)),
-                _play_all("schedules", schedules, partial(_schedule, site, shrink=shrink, trace=trace)),
-            ]
+        situation_failed = _play_all("situations", situations, partial(_play_situation, site, trace=trace))
+        schedule_failed = _play_all(
+            "schedules", schedules, partial(_play_schedule, site, shrink=shrink, trace=trace)
         )
+    return situation_failed or schedule_failed
 
 
 def _play_all(kind: str, seeds, play) -> bool:
@@ -56,7 +55,7 @@ def _play_all(kind: str, seeds, play) -> bool:
     return bool(failed)
 
 
-def _situation(site: Site, seed: int, counts: Counter, *, trace: bool) -> bool:
+def _play_situation(site: Site, seed: int, counts: Counter, *, trace: bool) -> bool:
     situation = situation_of(seed)
     worse = Counter()
     baseline = Play(site, situation, relay=False).run_for_fates()
@@ -73,14 +72,14 @@ def _situation(site: Site, seed: int, counts: Counter, *, trace: bool) -> bool:
     return not worse
 
 
-def _schedule(site: Site, seed: int, counts: Counter, *, shrink: bool, trace: bool) -> bool:
+def _play_schedule(site: Site, seed: int, counts: Counter, *, shrink: bool, trace: bool) -> bool:
     schedule = schedule_of(seed)
     results = FaultPlay(site, schedule, trace=trace and not shrink).run_for_results()
     counts.update({what: len(connections) for what, connections in results.items()})
     if not (failures := [what for what in FAILURES if what in results]):
         return True
     if shrink:
-        schedule = _shrunk(site, schedule, failures[0])
+        schedule = _shrink(site, schedule, failures[0])
         results = FaultPlay(site, schedule, trace=trace).run_for_results()
     print(f"FAILED: {schedule}")
     for what in filter(results.get, FAILURES):
@@ -88,10 +87,12 @@ def _schedule(site: Site, seed: int, counts: Counter, *, shrink: bool, trace: bo
     return False
 
 
-def _shrunk(site: Site, schedule: Schedule, failure: str) -> Schedule:
+def _shrink(site: Site, schedule: Schedule, failure: str) -> Schedule:
     """Leave out each fault without which this failure still occurs."""
     for fault in reversed(schedule.faults):
         shorter = schedule._replace(faults=tuple(each for each in schedule.faults if each != fault))
-        if shorter.faults and failure in FaultPlay(site, shorter).run_for_results():
+        if not shorter.faults:
+            continue
+        if failure in FaultPlay(site, shorter).run_for_results():
             schedule = shorter
     return schedule

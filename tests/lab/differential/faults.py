@@ -189,7 +189,7 @@ class FaultPlay(Speakers):
 
     def _follow_ring(self, silent: set[str]) -> None:
         awake = [each.name for each in self.awake()]
-        for one, change, other in self._ring.changes(silent, set(awake), self.now):
+        for one, change, other in self._ring.advance(silent, set(awake), self.now):
             self.note(f"{one} {change} {other}")
             if change == DOUBTED:
                 self[one].core.member_doubted(view(other, ""), self.now)

@@ -81,11 +81,11 @@ class Tcp(Flow):
     def send(self, waited_s: float) -> float:
         """Returns how long Linux would wait for an answer."""
         if self.ack is None:
-            self._segment(_SYN)
+            self._send_segment(_SYN)
             return 2 * waited_s or 1.0
         # A duplicate is acknowledged without delay.
         for _ in range(2):
-            self._segment(_ACK, b"?")
+            self._send_segment(_ACK, b"?")
         return 2 * waited_s or 0.2
 
     def receive(self, seq: int, ack: int, flags: int, now: float) -> None:
@@ -103,12 +103,12 @@ class Tcp(Flow):
             # The Pods send no data, so this is a probe.
             if self.outcome is not Outcome.RESET and now >= self._probed_at + _PROBE_GAP_S:
                 self._probed_at = now
-                self._segment(_ACK, sent=self.due is not None)
+                self._send_segment(_ACK, sent=self.due is not None)
         elif ack == self.seq + 1 and self.due is not None:
             self.seq = ack
             self.end(Outcome.GOES_ON, now)
 
-    def _segment(self, flags: int, data: bytes = b"", *, sent: int = 0) -> None:
+    def _send_segment(self, flags: int, data: bytes = b"", *, sent: int = 0) -> None:
         """`sent` is the number of bytes that await their acknowledgement."""
         host, port = self.server
         segment = (

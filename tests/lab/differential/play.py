@@ -63,8 +63,10 @@ class Play(Speakers):
     def _play(self) -> None:
         add = self.clients.add
         # A spread UDP flow cannot be told from a new one, so it changes its Pod if it sends while its node is away.
-        busy = add(Tcp, "busy", FLOWS) + add(Udp, "busy", 0 if self.setting.spread else FLOWS)
-        silent = add(Tcp, "silent", FLOWS) + add(Udp, "silent", FLOWS)
+        busy = add(Tcp, "busy", FLOWS)
+        busy += add(Udp, "busy", 0 if self.setting.spread else FLOWS)
+        silent = add(Tcp, "silent", FLOWS)
+        silent += add(Udp, "silent", FLOWS)
         self.use(busy + silent)
         self.finish()
         self.clients.set_epoch(1)

@@ -26,8 +26,11 @@ class Ring:
         self._reached = dict.fromkeys(permutations(nodes, 2), True)
         self._due: dict[tuple[str, str], list[tuple[float, str]]] = {}
 
-    def changes(self, silent: set[str], awake: set[str], now: float) -> Iterator[tuple[str, str, str]]:
-        """Each is a speaker, what it does, and the member. A paused speaker notices nothing."""
+    def advance(self, silent: set[str], awake: set[str], now: float) -> Iterator[tuple[str, str, str]]:
+        """Apply and yield the changes that are due. A paused speaker notices nothing.
+
+        Each is a speaker, what it does, and the member.
+        """
         for pair, before in self._reached.items():
             one, other = pair
             if one not in awake:

@@ -110,11 +110,11 @@ async def altered_speaker(lab, node, change):
         await use(usual)
 
 
-def without_variable(container, name):
+def remove_variable(container, name):
     container["env"] = [each for each in container["env"] if each["name"] != name]
 
 
-def annotated(service, pool):
+def annotate(service, pool):
     service["metadata"]["annotations"] = {"metallb.io/address-pool": pool}
     return service
 
@@ -133,7 +133,7 @@ async def owner_of(lab, address):
 
 @fault("UnknownPool")
 async def unknown_pool(lab):
-    async with created(lab, annotated(tcp_service("lost"), "nowhere")):
+    async with created(lab, annotate(tcp_service("lost"), "nowhere")):
         yield "nowhere", "default/lost"
 
 
@@ -141,16 +141,16 @@ async def unknown_pool(lab):
 async def exhausted_pool(lab):
     pool = resource("IPAddressPool", "tiny", addresses=["198.18.2.1/32"], autoAssign=False)
     advertisement = resource("L2Advertisement", "tiny", ipAddressPools=["tiny"])
-    async with created(lab, pool, advertisement), created(lab, annotated(tcp_service("first"), "tiny")):
+    async with created(lab, pool, advertisement), created(lab, annotate(tcp_service("first"), "tiny")):
         await Stage(lab).external_ips(["first"], 30)
-        async with created(lab, annotated(tcp_service("second"), "tiny")):
+        async with created(lab, annotate(tcp_service("second"), "tiny")):
             yield "tiny", "default/second"
 
 
 @fault("ServiceNotAnnounced", slow=15)
 async def pool_without_advertisement(lab):
     pool = resource("IPAddressPool", "mute", addresses=["198.18.3.0/24"], autoAssign=False)
-    async with created(lab, pool), created(lab, annotated(tcp_service("quiet"), "mute")):
+    async with created(lab, pool), created(lab, annotate(tcp_service("quiet"), "mute")):
         yield "default/quiet", "dvertisement"
 
 
@@ -158,7 +158,7 @@ async def pool_without_advertisement(lab):
 async def pool_outside_the_subnet(lab):
     pool = resource("IPAddressPool", "offnet", addresses=["198.19.222.0/28"], autoAssign=False)
     advertisement = resource("L2Advertisement", "offnet", ipAddressPools=["offnet"])
-    async with created(lab, pool, advertisement), created(lab, annotated(tcp_service("far"), "offnet")):
+    async with created(lab, pool, advertisement), created(lab, annotate(tcp_service("far"), "offnet")):
         yield "pool offnet", "198.19.222.0", "the nodes have 198.18."
 
 
@@ -172,7 +172,7 @@ async def class_that_nobody_serves(lab):
 async def pool_in_another_namespace(lab):
     pool = resource("IPAddressPool", "astray", addresses=["198.18.4.0/28"])
     pool["metadata"]["namespace"] = "default"
-    async with created(lab, pool), created(lab, annotated(tcp_service("waits"), "astray")):
+    async with created(lab, pool), created(lab, annotate(tcp_service("waits"), "astray")):
         yield "error WrongNamespace", "IPAddressPool default/astray", install.NAMESPACE
 
 
@@ -475,14 +475,14 @@ async def ping_closed_into_a_node(lab):
 
 @fault("RingOff", slow=25)
 async def ring_off(lab):
-    async with altered_speaker(lab, "n2", lambda each: without_variable(each, "METALLB_ML_LABELS")):
+    async with altered_speaker(lab, "n2", lambda each: remove_variable(each, "METALLB_ML_LABELS")):
         yield "node n2:", "no ring"
 
 
 @fault("RingSecretMismatch", slow=35)
 async def another_secret(lab):
     def change(container):
-        without_variable(container, "METALLB_ML_SECRET_KEY_PATH")
+        remove_variable(container, "METALLB_ML_SECRET_KEY_PATH")
         container["env"].append({"name": "METALLB_ML_SECRET_KEY", "value": "another-secret"})
 
     async with altered_speaker(lab, "n3", change):

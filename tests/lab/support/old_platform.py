@@ -44,7 +44,7 @@ def refuse_new_calls(error: int) -> None:
     assert libc.prctl(22, 2, struct.pack("@HP", len(program) // 8, ctypes.addressof(memory)), 0, 0) == 0
 
 
-def reaped() -> str:
+def fork_and_reap() -> str:
     pid = os.fork()
     if pid == 0:
         os._exit(3)
@@ -69,4 +69,4 @@ if __name__ == "__main__":
             Path(site, "sitecustomize.py").write_text(_FORGET)
             os.environ["PYTHONPATH"] += f":{site}"
             exec(_FORGET)
-        print(json.dumps([reaped(), *anyio.run(in_a_container).split()]))
+        print(json.dumps([fork_and_reap(), *anyio.run(in_a_container).split()]))

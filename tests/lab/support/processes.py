@@ -116,12 +116,12 @@ class Stage:
         """Nodes with their speaker pods, and the ConfigMap."""
         for number in range(1, nodes + 1):
             await self.create("/api/v1/nodes", "Node", f"n{number}")
-            await self.speaker_pod(number)
+            await self.create_speaker_pod(number)
         await self.create(
             f"/api/v1/namespaces/{NAMESPACE}/configmaps", "ConfigMap", "config", data={"config": config}
         )
 
-    async def speaker_pod(self, number: int) -> None:
+    async def create_speaker_pod(self, number: int) -> None:
         """The pod that runs the speaker of node n<number>."""
         path = f"/api/v1/namespaces/{NAMESPACE}/pods"
         await self.create(

@@ -46,7 +46,7 @@ def random_hops(rng: random.Random, neighbours: int) -> array:
     return array("I", (a | b << HOP_BITS | c << 2 * HOP_BITS for a, b, c in zip(*hops, strict=True)))
 
 
-def released_rules(node: Node) -> None:
+def load_released_rules(node: Node) -> None:
     """Do what a speaker of 0.3.0 does at its start."""
     for version in VERSIONS:
         node.nft((RELEASED / f"ipv{version}-spreading.nft").read_text())
@@ -116,7 +116,7 @@ def a_rollback_to_unpacked_maps_and_the_next_upgrade_keep_spreading():
     net.spread(local({b: 1, c: 1, d: 4}))
     for node in net.nodes:
         node.child.stop()
-        released_rules(node)
+        load_released_rules(node)
         opened += net.open(3)
         assert all_work(opened)
     for node in net.nodes:
@@ -136,7 +136,7 @@ def a_rollback_to_unpacked_maps_and_the_next_upgrade_keep_spreading():
         assert all_work(opened)
     assert nodes_of(opened) == {b, c, d}
     assert net.total().unknown == 0
-    released_rules(a)
+    load_released_rules(a)
     a.commit(*a.state(None), replace=True)
     assert "look_up" not in a.nft("list ruleset")
 
@@ -147,7 +147,7 @@ def an_upgrade_removes_the_packed_maps_if_spreading_ended_after_a_rollback():
     a, b = net.nodes
     net.spread(local({b: 1}))
     a.child.stop()
-    released_rules(a)
+    load_released_rules(a)
     for ip in IP.values():
         a.nft(f"flush chain {ip} {rules.TABLE} {spreadrules.CHAIN}")
         a.nft(f"flush chain {ip} {rules.TABLE} {spreadrules.EARLIER_CHAIN}")
@@ -167,7 +167,7 @@ def after_a_rollback_connections_wait_for_a_map_that_was_not_unpacked():
     after = net.connect(4)
     os.kill(a.child.pid, signal.SIGKILL)
     a.child.stop()
-    released_rules(a)
+    load_released_rules(a)
     before.client.sendall(b"?")
     assert not readable([before.client, before.server], QUIET_S)
     a.start()

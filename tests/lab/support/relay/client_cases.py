@@ -47,7 +47,7 @@ from tests.lab.support.relay.relay_hosts import (
     readable,
     wait,
 )
-from tests.lab.support.relay.reset_cases import DEAF, at_rest, wait_for_reset
+from tests.lab.support.relay.reset_cases import DEAF, bring_to_rest, wait_for_reset
 
 CASES = Cases()
 case = CASES.add
@@ -90,7 +90,7 @@ def send_notes(sender: Node, to: Node, vip: str, clients: Iterable[int]) -> None
             raw.sendto(ip_packet(packed(vip), client, socket.IPPROTO_TCP, 1, note), (to.address[4], 0))
 
 
-def usage(node: Node, **wanted) -> ListUsage:
+def take_usage(node: Node, **wanted) -> ListUsage:
     """Wait for a report in which the IPv4 list has these values."""
     while True:
         for each in node.take_event(ClientListUsage).lists:
@@ -114,7 +114,7 @@ def vanish(net: Network, opened: list[Connection]) -> None:
             kernel.ask(Request(conntrack._DELETE, version, conntrack._tuple_of(key, version)))
 
 
-def probed(node: Node, total: int) -> None:
+def take_probe_reports(node: Node, total: int) -> None:
     count = 0
     while count < total:
         count += node.take_event(ConnectionsReset).connections
@@ -166,10 +166,10 @@ def idle_clients_of_a_dead_node_get_a_reset_and_no_other_does():
     net.move(b)
     b.child.send(ProbeClients(a.number))
     assert [wait_for_reset(each) for each in doomed] == [True, True]
-    probed(b, 2)
+    take_probe_reports(b, 2)
     wait("that they are forgotten", lambda: listed(b) == 2)
     b.child.send(ProbeClients(c.number))
-    probed(b, 2)
+    take_probe_reports(b, 2)
     assert not readable([each.client for each in living], QUIET_S), (
         "a probe must not harm a connection that lives"
     )
@@ -267,15 +267,15 @@ def vanished_clients_leave_a_full_list_and_living_ones_stay():
     net = with_lists(3, short_times=True)
     a, b, c = net.nodes
     b.commit(ClientListSize(120))
-    old = at_rest([net.connect(version) for version in VERSIONS for _ in range(5)])
+    old = bring_to_rest([net.connect(version) for version in VERSIONS for _ in range(5)])
     half_closed = connections(net)
     for each in half_closed:
         each.client.shutdown(socket.SHUT_WR)
     # This client dies with its node, so no refresh may list it.
     internal = net.connect(4, source=a.pod)
-    assert not usage(b, clients=6).full
+    assert not take_usage(b, clients=6).full
     vanished = [net.connect(4) for _ in range(120)]
-    assert usage(b, full=True)[2:] == (120, 120, True)
+    assert take_usage(b, full=True)[2:] == (120, 120, True)
     # From now on, only the Pods' packets have a route to the client, as with a rule for their source.
     a.ip(
         f"route add default via {address(4, SEGMENT, ROUTER)} table 100",
@@ -283,8 +283,8 @@ def vanished_clients_leave_a_full_list_and_living_ones_stay():
         f"route replace default via {a.endpoint[4]}",
     )
     vanish(net, vanished)
-    usage(b, clients=6, full=False)
-    at_rest([*old, internal])
+    take_usage(b, clients=6, full=False)
+    bring_to_rest([*old, internal])
     new = [net.connect(4) for _ in range(100)]
     # The kernel frees an expired element's place up to a second later. A refresh then adds those that found none.
     wait("the new clients", lambda: listed(b) == 12 + 100)
@@ -307,7 +307,7 @@ def probes_end_when_the_node_returns():
     )
     net.client.nft("table inet seen {\n" + "\n".join(counters).replace("chain ", "chain in_") + "\n}")
     b.child.send(ProbeClients(a.number))
-    probed(b, 2)
+    take_probe_reports(b, 2)
     b.child.send(ProbeClients(a.number, stop=True))
     assert not readable([each.client for each in opened], ATTEMPTS * WAIT_S + QUIET_S)
     assert net.client.nft("list table inet seen").count("packets 1 ") == 2

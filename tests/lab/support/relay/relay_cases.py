@@ -103,7 +103,7 @@ def move_and_check_survival(net: Network, first: Node, then: Node) -> list[bool]
     return [each.works() for each in opened]
 
 
-def bare_ack(
+def send_bare_ack(
     net: Network, version: int, port: int, *, to: int = 81, seq: int = 1, ack: int = 1, flags: int = 0x10
 ) -> None:
     """Send an ACK, or a segment with other flags.
@@ -135,7 +135,7 @@ def close_unseen(net: Network, opened: list) -> None:
     net.router.nft("delete table inet away")
 
 
-def closed_then_open(
+def close_then_open(
     net: Network, *nodes: Node, send_to: Callable[[Node], None], close: Callable = close_in_order
 ) -> list:
     """Connections on the last node, with the ports of closed ones on each other.
@@ -377,7 +377,7 @@ def ttl_guard():
         a.commit(*a.state(b, large=large), replace=True)
         for version in VERSIONS:
             before = net.total()
-            bare_ack(net, version, 1000 + hops)
+            send_bare_ack(net, version, 1000 + hops)
             wait("the end of the round", lambda before=before: net.total().unknown > before.unknown)
             assert net.total() == Counters(relayed=before.relayed + hops, unknown=before.unknown + 1)
 
@@ -406,7 +406,7 @@ def tcp_loose_off():
 def a_closed_connection_does_not_catch_a_later_one_with_its_port():
     net = Network()
     net.group()
-    opened = closed_then_open(net, *net.nodes, send_to=net.move)
+    opened = close_then_open(net, *net.nodes, send_to=net.move)
     assert all(each.works(5000) for each in opened)
     close_all(opened)
 
@@ -415,7 +415,7 @@ def a_closed_connection_does_not_catch_a_later_one_with_its_port():
 def a_stale_open_entry_does_not_catch_a_later_connection_with_its_port():
     net = Network()
     net.group()
-    opened = closed_then_open(net, *net.nodes, send_to=net.move, close=close_unseen)
+    opened = close_then_open(net, *net.nodes, send_to=net.move, close=close_unseen)
     assert all(each.works(5000) for each in opened)
     ends = [(each.client.family, each.client.getsockname()[1]) for each in opened[:2]]
     close_all(opened, resets=1)
@@ -434,7 +434,7 @@ def a_stale_entry_catches_nothing_soon_after_the_old_socket_has_renewed_it():
         close_unseen(net, earlier)
 
     net.group()
-    opened = closed_then_open(net, *net.nodes, send_to=net.move, close=close)
+    opened = close_then_open(net, *net.nodes, send_to=net.move, close=close)
     for old in old_sockets:
         old.send(b"heartbeat")
     net.nodes[0].pod.ip("link set eth0 down")
@@ -454,7 +454,7 @@ def a_late_duplicate_costs_an_idle_connection_no_further_detour():
     wait("the entries age", lambda: max(lifetimes(a)) < newest - 1)
     # One of the two acknowledgement numbers is below the Pod's.
     for (version, each), ack in itertools.product(zip(VERSIONS, opened, strict=True), (1, 1 + 2**31)):
-        bare_ack(net, version, each.client.getsockname()[1], to=80, seq=2**30, ack=ack)
+        send_bare_ack(net, version, each.client.getsockname()[1], to=80, seq=2**30, ack=ack)
     wait("four rounds", lambda: net.total().relayed == 4 * len(net.nodes))
     assert all(each.works(50_000) for each in opened)
     close_in_order(net, opened)
@@ -468,7 +468,7 @@ def a_closed_entry_catches_nothing_while_it_counts_down():
     for state, seconds in (("time_wait", 4), ("fin_wait", 2), ("close", 1)):
         a.sysctl(f"netfilter/nf_conntrack_tcp_timeout_{state}", seconds)
     net.group()
-    opened = closed_then_open(net, *net.nodes, send_to=net.move)
+    opened = close_then_open(net, *net.nodes, send_to=net.move)
     assert lifetimes(a)
     while lifetimes(a):
         assert all(each.works() for each in opened)
@@ -490,7 +490,7 @@ def a_stray_packet_resets_no_connection():
     for version in VERSIONS:
         each = net.connect(version, seq=1)
         before = net.total().unknown
-        bare_ack(net, version, each.client.getsockname()[1], to=80, seq=2**30)
+        send_bare_ack(net, version, each.client.getsockname()[1], to=80, seq=2**30)
         wait("the end of the round", lambda before=before: net.total().unknown > before)
         assert each.works()
     assert all("packets 0 " in node.run("nft", "list counter inet watch forwarded") for node in net.nodes)
@@ -574,7 +574,7 @@ def foreign_macs_are_never_relayed():
     for mac, relayed in (("02:00:00:00:00:02", 0), ("02:00:00:00:00:01", 2)):
         net.router.ip(*(f"neighbour replace {a.address[each]} lladdr {mac} dev br0" for each in VERSIONS))
         for version in VERSIONS:
-            bare_ack(net, version, 1000)
+            send_bare_ack(net, version, 1000)
         assert a.counters().relayed == relayed, mac
 
 

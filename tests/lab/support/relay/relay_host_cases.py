@@ -48,17 +48,17 @@ case = CASES.add
 RELEASED = Path(__file__).parents[3] / "released" / "relay-47aa9022"
 
 
-def released_rules(node: Node, *, spreading: bool) -> None:
+def load_released_rules(node: Node, *, spreading: bool) -> None:
     """Do what a speaker of 47aa9022 does at its start. Its rules use maps as sets, which needs Linux 6.5."""
     for version in VERSIONS:
         node.nft((RELEASED / f"ipv{version}{'-spreading' * spreading}.nft").read_text())
 
 
-def released_table(node: Node, successor: Node, *, spreading: bool) -> None:
+def load_released_table(node: Node, successor: Node, *, spreading: bool) -> None:
     """Replace the table by one of 47aa9022. With spreading, all buckets lead to the successor."""
     node.child.stop()
     node.nft("".join(f"delete table {ip} vipring_relay\n" for ip in IP.values()))
-    released_rules(node, spreading=spreading)
+    load_released_rules(node, spreading=spreading)
     mac = node.run("ip", "-brief", "link", "show", "eth0").split()[2]
     for version, ip in IP.items():
         key = f"eth0 . {VIP[version]}"
@@ -102,7 +102,7 @@ def upgrade_and_rollback_leave_no_gap():
     net.group()
     opened = connections(net)
     net.move(b)
-    released_table(b, a, spreading=False)
+    load_released_table(b, a, spreading=False)
 
     def relays() -> bool:
         return [each.works() for each in opened] == proofs(a, b) == BOTH
@@ -118,7 +118,7 @@ def upgrade_and_rollback_leave_no_gap():
         assert loads_at_boot(b)
         assert not any(isinstance(event, Restored) for event in b.events)
         b.child.stop()
-        released_rules(b, spreading=False)
+        load_released_rules(b, spreading=False)
     assert relays()
 
 
@@ -126,7 +126,7 @@ def upgrade_and_rollback_leave_no_gap():
 def upgrade_and_rollback_keep_spreading():
     net = Spreading(2)
     a, b = net.nodes
-    released_table(a, b, spreading=True)
+    load_released_table(a, b, spreading=True)
     opened = net.open(4)
     a.start()
     a.commit()
@@ -138,7 +138,7 @@ def upgrade_and_rollback_keep_spreading():
     opened += net.open(20)
     assert loads_at_boot(a)
     a.child.stop()
-    released_rules(a, spreading=True)
+    load_released_rules(a, spreading=True)
     assert all_work(opened)
     assert nodes_of(net.open(20)) == {a, b}
 

@@ -354,7 +354,8 @@ def rules_are_read_after_a_change_and_for_a_renewal():
     with b.entered(), patch.object(nftables, "fingerprint", wraps=nftables.fingerprint) as reads:
         process = Stepped(*b.state(a))
         reads.reset_mock()
-        assert (process.check(16), process.now, reads.call_count) == ([], 72, 2 * len(VERSIONS))
+        assert process.check(16) == []
+        assert (process.now, reads.call_count) == (72, 2 * len(VERSIONS))
         assert move_and_check_survival(net, a, b) == BOTH
         assert [each.relayed > 0 for each in process.check()] == [True]
         b.nft("flush table ip vipring_relay")
@@ -472,7 +473,8 @@ def privileges_and_library():
             events = []
             privileges.keep_only({"NET_RAW"})
             table.Table(4, events.append).sync(0)
-            os._exit(launch.launch() is not None or events[0].reason is not Reason.KERNEL)
+            launched = launch.launch()
+            os._exit(launched is not None or events[0].reason is not Reason.KERNEL)
     assert os.waitpid(pid, 0)[1] == 0
 
 

@@ -75,14 +75,14 @@ def connect_directly(net: Network, source: Host, server: Node, version: int) -> 
     return net.accept(client)
 
 
-def at_rest(opened: list[Connection]) -> list[Connection]:
+def bring_to_rest(opened: list[Connection]) -> list[Connection]:
     """Use the connections, and wait for their last ACKs. A delayed ACK would get a reset without any probe."""
     assert all(each.works() for each in opened)
     wait("the last ACKs", lambda: all(each.idle for each in opened))
     return opened
 
 
-def ingress_policy(node: Node) -> None:
+def add_ingress_policy(node: Node) -> None:
     """Stands in for kube-router with a NetworkPolicy that admits only the Pod's own port.
 
     It filters the node's packets too.
@@ -110,7 +110,7 @@ def ingress_policy(node: Node) -> None:
         )
 
 
-def every_kind(net: Network, a: Node, b: Node) -> list[Connection]:
+def connect_every_kind(net: Network, a: Node, b: Node) -> list[Connection]:
     """From outside, from a Pod and from the node itself. The last two also call the Pod's own address."""
     by_service = [
         net.connect(version, source=host) for version in VERSIONS for host in (net.client, a.pod, a)
@@ -124,7 +124,7 @@ def orders(node: Node, death: int = 1, **options) -> list[ResetConnections]:
     return [ResetConnections(death, packed(node.endpoint[version]), **options) for version in VERSIONS]
 
 
-def counted(node: Node, total: int) -> Counter:
+def take_reset_counts(node: Node, total: int) -> Counter:
     """Wait until so many resets are reported, and return them by death."""
     counts = Counter()
     while counts.total() < total:
@@ -152,11 +152,11 @@ def listed(node: Node) -> int:
 @case
 def idle_clients_of_every_kind_get_a_reset():
     net, a, b = two_nodes()
-    opened = every_kind(net, a, b)
+    opened = connect_every_kind(net, a, b)
     b.nft(DEAF)
     a.child.send(ListConnections(1), *orders(b))
     assert (found := [wait_for_reset(each) for each in opened]) == [True] * len(opened), found
-    assert counted(a, len(opened)) == {1: len(opened)}
+    assert take_reset_counts(a, len(opened)) == {1: len(opened)}
     wait("the deletion of the entries", lambda: a.established() == 0)
     assert listed(a) == 0
 
@@ -165,12 +165,12 @@ def idle_clients_of_every_kind_get_a_reset():
 def a_pod_under_an_ingress_policy_gets_a_reset():
     """Its connections to the Service are masqueraded, and the direct ones are not."""
     net, a, b = two_nodes()
-    ingress_policy(a)
-    opened = at_rest(every_kind(net, a, b))
+    add_ingress_policy(a)
+    opened = bring_to_rest(connect_every_kind(net, a, b))
     b.nft(DEAF)
     a.child.send(ListConnections(1), *orders(b))
     assert (found := [wait_for_reset(each) for each in opened]) == [True] * len(opened), found
-    assert counted(a, len(opened)) == {1: len(opened)}
+    assert take_reset_counts(a, len(opened)) == {1: len(opened)}
 
 
 @case
@@ -180,7 +180,7 @@ def the_relay_resets_an_idle_client_of_a_load_balancer_and_no_other():
     others = [connect_directly(net, a.pod, b, version) for version in VERSIONS]
     silence_and_delete_flows(a, b)
     assert [wait_for_reset(each) for each in opened] == [True, True]
-    assert counted(a, 2) == {0: 2}
+    assert take_reset_counts(a, 2) == {0: 2}
     b.nft("delete table inet deaf")
     assert all(each.works() for each in others)
 
@@ -202,13 +202,13 @@ def a_pod_behind_a_bridge_with_br_netfilter_gets_a_reset():
     )
     a.filter_bridged_packets()
     for death in (1, 2):
-        opened = at_rest(every_kind(net, a, b))
+        opened = bring_to_rest(connect_every_kind(net, a, b))
         b.nft(DEAF)
         a.child.send(ListConnections(death), *orders(b, death))
         assert [wait_for_reset(each) for each in opened] == [True] * len(opened), death
         b.nft("delete table inet deaf")
         # The second round is that of k3s.
-        ingress_policy(a)
+        add_ingress_policy(a)
 
 
 @case
@@ -217,7 +217,7 @@ def clients_behind_a_nat_router_and_a_firewall_get_a_reset():
     net, a, b = two_nodes()
     net.router.nft(NAT_ROUTER)
     net.client.nft(CLIENT_FIREWALL)
-    opened = at_rest([connection for _ in range(20) for connection in connections(net)])
+    opened = bring_to_rest([connection for _ in range(20) for connection in connections(net)])
     # The router rejects most first probes itself. Conntrack accepts that reset for a half-closed connection.
     for each in opened[20:]:
         each.client.shutdown(socket.SHUT_WR)
@@ -237,7 +237,7 @@ def a_working_connection_answers_each_syn_ack_and_goes_on():
     net.router.nft(NAT_ROUTER)
     net.client.nft(CLIENT_FIREWALL)
     net.client.sysctl("ipv4/tcp_invalid_ratelimit", 0)
-    opened = at_rest(connections(net))
+    opened = bring_to_rest(connections(net))
 
     def probe(*, tracked: bool) -> None:
         for version, each in zip(VERSIONS, opened, strict=True):
@@ -253,7 +253,7 @@ def a_working_connection_answers_each_syn_ack_and_goes_on():
 
     for tracked in (False, True):
         probe(tracked=tracked)
-        at_rest(opened)
+        bring_to_rest(opened)
         # Now the router drops every keepalive probe, as an older one does. So only the SYN-ACKs are answered.
         net.router.nft(
             "table inet old { chain filter { type filter hook forward priority 0; "
@@ -267,7 +267,7 @@ def a_working_connection_answers_each_syn_ack_and_goes_on():
         wait(answers, lambda answers=answers: answers in b.pod.nft("list table inet acks"))
         net.router.nft("delete table inet old")
         b.pod.nft("delete table inet acks")
-        at_rest(opened)
+        bring_to_rest(opened)
     assert a.established() == len(opened)
 
 
@@ -308,11 +308,11 @@ def later_connections_other_ports_and_excepted_clients_stay():
     later = connections(net)
     a.child.send(*orders(b, port=8080, except_ports=ports[:2]))
     assert wait_for_reset(doomed[1])
-    assert counted(a, 2) == {1: 2}
+    assert take_reset_counts(a, 2) == {1: 2}
     assert all(each.works() for each in (*excepted, *later))
     a.child.send(*orders(b, port=8080))
     assert [wait_for_reset(each) for each in excepted] == [True, True]
-    assert counted(a, 2) == {1: 2}
+    assert take_reset_counts(a, 2) == {1: 2}
     assert all(each.works() for each in later)
 
 
@@ -424,7 +424,7 @@ def refuse(node: Node, dead: Node, port: int = 0, *, ports: int = 1) -> None:
 @case
 def waiting_and_new_dials_to_a_dead_pod_are_refused_until_the_stop():
     net, a, b = two_nodes()
-    ingress_policy(a)
+    add_ingress_policy(a)
     b.pod.nft(DEAF)
     waiting = [start_dial(host, b, version) for version in VERSIONS for host in (a.pod, a)]
     refuse(a, b)

@@ -32,11 +32,11 @@ from tests.lab.support.relay.relay_cases import (
     NEITHER,
     Cases,
     avoided,
-    bare_ack,
-    closed_then_open,
+    close_then_open,
     connections,
     dropped,
     proofs,
+    send_bare_ack,
 )
 from tests.lab.support.relay.relay_hosts import (
     IP,
@@ -60,7 +60,7 @@ CASES = Cases()
 case = CASES.add
 
 
-def number(net: Network) -> None:
+def assign_numbers(net: Network) -> None:
     """Tell each node its own number, and those of the others."""
     for node in net.nodes:
         others = (each for each in net.nodes if each is not node)
@@ -77,7 +77,7 @@ def lose_entries(*nodes: Node) -> None:
                 Netfilter().ask(Request(0x102, version))
 
 
-def without_snat(net: Network) -> None:
+def remove_snat(net: Network) -> None:
     """As under policy Local. So a connection goes on if its own node picks it up, and is reset by any other."""
     for node in net.nodes:
         node.nft("".join(f"flush chain {ip} kube-proxy postrouting\n" for ip in IP.values()))
@@ -88,8 +88,8 @@ def ends_at_the_owner(nodes: int) -> None:
     net = Network(nodes)
     outsider, *candidates = net.nodes
     net.group()
-    number(net)
-    without_snat(net)
+    assign_numbers(net)
+    remove_snat(net)
     for size in range(1, nodes):
         group = candidates[:size]
         for node in (outsider, *group):
@@ -102,7 +102,7 @@ def ends_at_the_owner(nodes: int) -> None:
             assert all_work(opened), f"{size} members"
 
 
-def past_kube_proxy(net: Network, node: Node, source: Host) -> list[Connection]:
+def connect_past_kube_proxy(net: Network, node: Node, source: Host) -> list[Connection]:
     """Connect from a node or its Pod before that node's kube-proxy has rules, as after a boot."""
     node.nft("".join(f"flush chain {ip} kube-proxy services\n" for ip in IP.values()))
     opened = [net.connect(version, source=source) for version in VERSIONS]
@@ -122,9 +122,9 @@ def a_search_passes_the_node_that_has_sent_the_packet():
         net.group(*group)
         if owner not in group:
             owner.commit(*owner.state(last), replace=True)
-        number(net)
+        assign_numbers(net)
         net.move(former)
-        opened = past_kube_proxy(net, sender, source)
+        opened = connect_past_kube_proxy(net, sender, source)
         net.move(owner)
         assert all_work(opened)
         lose_entries(former)
@@ -137,8 +137,8 @@ def a_search_passes_the_sender_to_which_the_router_returns_its_packets():
     net = Network(3)
     former, sender, _ = net.nodes
     net.group()
-    number(net)
-    opened = past_kube_proxy(net, sender, sender)
+    assign_numbers(net)
+    opened = connect_past_kube_proxy(net, sender, sender)
     net.move(sender)
     assert all_work(opened)
     lose_entries(former)
@@ -149,9 +149,9 @@ def a_search_passes_the_sender_to_which_the_router_returns_its_packets():
 def a_search_passes_the_sender_that_has_become_its_buckets_target():
     net = Spreading(4, group=4)
     former, owner, sender, other = net.nodes
-    number(net)
+    assign_numbers(net)
     net.spread(local({former: 1}))
-    opened = past_kube_proxy(net, sender, sender)
+    opened = connect_past_kube_proxy(net, sender, sender)
     net.move(owner)
     for target in (other, sender):
         net.spread(local({target: 1, former: 1}, terminating=[former]))
@@ -175,7 +175,7 @@ def a_stale_connection_is_reset_although_the_other_nodes_drop_it():
     net = Network()
     a, *others = net.nodes
     net.group()
-    number(net)
+    assign_numbers(net)
     opened = connections(net)
     lose_entries(a)
     for each in opened:
@@ -190,8 +190,8 @@ def a_stale_connection_is_reset_although_the_other_nodes_drop_it():
 def a_spread_search_ends_where_a_new_connection_would_go():
     net = Spreading(3, group=3)
     a = net.nodes[0]
-    number(net)
-    without_snat(net)
+    assign_numbers(net)
+    remove_snat(net)
     net.spread(local(dict.fromkeys(net.nodes, 1)))
     opened = net.open(15)
     assert nodes_of(opened) == set(net.nodes)
@@ -227,12 +227,12 @@ def send_and_count_copies(net: Network, *kinds: int, to: int = 80, times: int = 
     net.client.nft(DEAF)
     found = set()
     for flags, version, _ in itertools.product(kinds, VERSIONS, range(times)):
-        bare_ack(net, version, next(_stray_ports), to=to, flags=flags)
+        send_bare_ack(net, version, next(_stray_ports), to=to, flags=flags)
         found.add(int(re.search(r"packets (\d+)", net.router.nft("reset counter bridge watch sent"))[1]))
     return found
 
 
-def with_known_neighbours(net: Network) -> None:
+def resolve_neighbours(net: Network) -> None:
     """A packet that waits for ARP would be counted with the next."""
     for node, version in itertools.product(net.nodes, VERSIONS):
         with net.router.socket(version) as caller:
@@ -247,7 +247,7 @@ def with_known_neighbours(net: Network) -> None:
 @case
 def a_stray_segment_visits_each_node_once():
     net = Network(6)
-    with_known_neighbours(net)
+    resolve_neighbours(net)
     for size in (2, 3, 6):
         net.group(*net.nodes[:size], large=size > ttl.SMALL_GROUP)
         assert send_and_count_copies(net, ACK, FIN, RST) == {size}
@@ -258,8 +258,8 @@ def a_stray_segment_visits_each_node_once():
 def a_stray_segment_for_a_spread_address_goes_round_each_group_once():
     net = Spreading(3, group=3)
     a, b, c = net.nodes
-    with_known_neighbours(net)
-    number(net)
+    resolve_neighbours(net)
+    assign_numbers(net)
     vips = [packed(each) for each in VIP.values()]
     ports = [ServicePort(vip, each, 80) for vip in vips for each in (socket.IPPROTO_TCP, socket.IPPROTO_UDP)]
     for node in net.nodes:
@@ -338,7 +338,7 @@ def another_services_entries_for_the_same_pod_change_nothing():
 
     def send_and_count_resets(port: int) -> int:
         for version in VERSIONS:
-            bare_ack(net, version, port, to=80)
+            send_bare_ack(net, version, port, to=80)
         return sum(bool(readable([each], QUIET_S)) for each in listeners)
 
     assert send_and_count_resets(9000) == 0
@@ -352,7 +352,7 @@ def a_dead_owners_connection_is_reset_although_closed_ones_had_its_port():
     net = Network()
     a, b, c = net.nodes
     net.group()
-    untouched, *opened = closed_then_open(net, a, b, c, send_to=net.move)
+    untouched, *opened = close_then_open(net, a, b, c, send_to=net.move)
     # Random ports, as with kube-proxy, but not the closed ones: a Pod that has the port in TIME_WAIT sends no reset.
     for node in net.nodes:
         rule = (
@@ -361,10 +361,10 @@ def a_dead_owners_connection_is_reset_although_closed_ones_had_its_port():
         node.nft("".join(f"insert rule {ip} {rule}\n" for ip in IP.values()))
     c.ip("link set eth0 down")
     net.group(a, b)
-    number(net)
+    assign_numbers(net)
     living = [net.connect(version, seq=1) for version in VERSIONS]
     for version, each in zip(VERSIONS, living, strict=True):
-        bare_ack(net, version, each.client.getsockname()[1], to=80, seq=2**30)
+        send_bare_ack(net, version, each.client.getsockname()[1], to=80, seq=2**30)
     for each in opened:
         each.client.sendall(b"?")
 
@@ -389,7 +389,7 @@ def unknown_connections_wait_in_the_grace_period():
     net.move(c)
     opened = connections(net)
     net.group(a, b)
-    number(net)
+    assign_numbers(net)
     net.move(a)
     # Only the node in the middle has the verdict, and the one at the end would pick the silent node's Pod.
     b.commit(*(InGrace(packed(vip)) for vip in VIP.values()))
@@ -461,7 +461,8 @@ def a_node_that_cannot_pass_packets_on_is_no_neighbour():
     assert proofs(a, b) == NEITHER
     assert proofs(b, a) == NEITHER
     a.nft("delete table inet firewall")
-    assert proofs(a, b) == proofs(b, a) == BOTH
+    assert proofs(a, b) == BOTH
+    assert proofs(b, a) == BOTH
 
 
 if __name__ == "__main__":

@@ -21,11 +21,11 @@ from speaker.relay.topology import Link
 from tests.lab.support.relay.relay_cases import (
     Cases,
     avoided,
-    bare_ack,
     close_all,
     close_in_order,
+    close_then_open,
     close_unseen,
-    closed_then_open,
+    send_bare_ack,
     send_queries,
     single_datagrams,
 )
@@ -153,7 +153,8 @@ def planned_changes_break_nothing():
             opened += net.open(1)
             assert all_work(opened)
         net.move(owner)
-        opened += (new := net.open(12))
+        new = net.open(12)
+        opened += new
         assert nodes_of(new).isdisjoint(maintenance)
         assert all_work(opened)
     assert nodes_of(opened) == set(net.nodes)
@@ -183,7 +184,7 @@ def reuse_ports(close) -> None:
     def send_to(node: Node) -> None:
         net.spread(local(dict.fromkeys(others, 1)), maintenance=set(others) - {node})
 
-    opened = closed_then_open(net, *others, send_to=send_to, close=close)
+    opened = close_then_open(net, *others, send_to=send_to, close=close)
     for owner in reversed(net.nodes):
         net.move(owner)
         assert all_work(opened)
@@ -298,7 +299,7 @@ def nodes_that_name_each_other_cause_no_loop():
     net.spread(CLUSTER)
     for version in VERSIONS:
         before = net.total()
-        bare_ack(net, version, 1234)
+        send_bare_ack(net, version, 1234)
         wait("the end of the search", lambda before=before: net.total().unknown > before.unknown)
         assert net.total().relayed - before.relayed == len(net.nodes) + ttl.SMALL_GROUP
 

@@ -377,7 +377,7 @@ def changed(stack: contextlib.ExitStack) -> dict[str, object]:
     speaker.announce(VIP)
     facts: dict[str, object] = {}
 
-    def back(what: str, *, on: str, lost: bool = False) -> None:
+    def change_and_wait(what: str, *, on: str, lost: bool = False) -> None:
         """`lost`: it was told in between that the link is."""
         begun = len(speaker.told("LinkProven"))
         for change in CHANGES[what]:
@@ -390,11 +390,11 @@ def changed(stack: contextlib.ExitStack) -> dict[str, object]:
         facts[what] = speaker.told("Announced", VIP)[-1][2]
 
     wait("an answer", client.answered)
-    back("renamed", on="lan0")
-    back("renamed while down", on="eth0", lost=True)
-    back("renumbered", on="eth0")
-    back("in a bridge", on="br0")
-    back("out of it", on="eth0")
+    change_and_wait("renamed", on="lan0")
+    change_and_wait("renamed while down", on="eth0", lost=True)
+    change_and_wait("renumbered", on="eth0")
+    change_and_wait("in a bridge", on="br0")
+    change_and_wait("out of it", on="eth0")
     facts["failures"] = speaker.told("InterfaceFailed")
     return facts
 
@@ -517,25 +517,25 @@ def routes(stack: contextlib.ExitStack) -> dict[str, object]:
     def waits() -> bool:
         return bool(select.select([told], [], [], 0.0)[0])
 
-    def settled() -> bool:
+    def read_and_check_settled() -> bool:
         told.read()
         return told.monitor.settled and not waits()
 
-    def woken(change: str) -> bool:
+    def change_and_check_waking(change: str) -> bool:
         # The kernel queues notices before the command that causes them ends.
         subprocess.run(["ip", "-batch", "-"], input=change, text=True, check=True)
         found = waits()
         told.read()
         return found
 
-    wait("the first dump", settled)
+    wait("the first dump", read_and_check_settled)
     others = [f"198.19.{third}.0/24 via {CLIENT_IP}\n" for third in range(250)]
     facts: dict[str, object] = {
-        "others": woken("".join(f"route add {route}" for route in others)),
-        "default": woken(f"route add default via {CLIENT_IP}\n"),
-        "others go": woken("".join(f"route del {route}" for route in others)),
-        "default goes": woken("route del default\n"),
-        "address": woken("address add 198.18.0.12/16 dev eth0\n"),
+        "others": change_and_check_waking("".join(f"route add {route}" for route in others)),
+        "default": change_and_check_waking(f"route add default via {CLIENT_IP}\n"),
+        "others go": change_and_check_waking("".join(f"route del {route}" for route in others)),
+        "default goes": change_and_check_waking("route del default\n"),
+        "address": change_and_check_waking("address add 198.18.0.12/16 dev eth0\n"),
     }
     facts["error"] = told.monitor.error
     return facts
