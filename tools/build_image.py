@@ -141,6 +141,7 @@ def prepare_pip_volumes(
 
     The build's last stage has no such step, so that nothing of them is in the image.
     """
+    settings = dict(settings)
     directory.mkdir()
     volumes = [f"{directory}:{_PIP}:ro"]
     authorities = ca_bundle(settings, environment)
@@ -274,9 +275,9 @@ def _provide_base(buildah: Buildah, source: str, platform: str, work: Path) -> P
         say(f"pulling {BASE} for {platform}")
         image = buildah("pull", "--quiet", f"--platform={platform}", BASE)
     else:
-        image = _base_from_debian(buildah, platform, work)
+        image = _make_base_from_debian(buildah, platform, work)
     kept.parent.mkdir(parents=True, exist_ok=True)
-    with _whole(kept) as file:
+    with _write_whole(kept) as file:
         buildah("push", image, f"docker-archive:{file}")
     return kept
 
@@ -284,11 +285,12 @@ def _provide_base(buildah: Buildah, source: str, platform: str, work: Path) -> P
 def load_base(buildah: Buildah, archive: Path, platform: str) -> str:
     """Put a base image into buildah's store, whatever it calls itself; its name there. Raises BuildError."""
     name = f"localhost/base:{_architecture(platform)}"
-    buildah("tag", buildah("pull", "--quiet", f"--platform={platform}", f"docker-archive:{archive}"), name)
+    image = buildah("pull", "--quiet", f"--platform={platform}", f"docker-archive:{archive}")
+    buildah("tag", image, name)
     return name
 
 
-def _base_from_debian(buildah: Buildah, platform: str, work: Path) -> str:
+def _make_base_from_debian(buildah: Buildah, platform: str, work: Path) -> str:
     """Make what BASE is for the Dockerfile: Debian with Python 3.11, and `python` in the path. The image's ID."""
     say(f"making a base image for {platform} from Debian's packages ({DEBIAN}, about half a minute)")
     run([str(ROOT / "tools/setup-tools.sh"), "base"], "the installation of mmdebstrap")
@@ -310,7 +312,7 @@ def _base_from_debian(buildah: Buildah, platform: str, work: Path) -> str:
 
 
 @contextmanager
-def _whole(path: Path) -> Iterator[Path]:
+def _write_whole(path: Path) -> Iterator[Path]:
     """A name beside `path` to write to: the file takes its place when it is complete, and is gone where it is not."""
     part = path.with_name(f".{path.name}.{os.getpid()}")
     try:
@@ -405,14 +407,14 @@ def build(source: str, archives: Mapping[str, Path]) -> None:
                 str(ROOT),
                 show=True,
             )
-            with _whole(archive) as file:
+            with _write_whole(archive) as file:
                 buildah("push", name, f"docker-archive:{file}:{name}")
 
 
 # -- the command ------------------------------------------------------------------------------------------
 
 
-def _as_root_of_a_user_namespace() -> None:
+def _become_root_of_a_user_namespace() -> None:
     """An ordinary user builds inside a user namespace, which buildah makes. Does not return there."""
     if sys.platform != "linux":
         raise BuildError("buildah needs Linux; build with Docker instead: see docs/install.md#with-docker")
@@ -435,7 +437,7 @@ def attempt(action: Callable[[], None], *, uses_buildah: bool = True) -> int:
     signal.signal(signal.SIGTERM, _stop)
     try:
         if uses_buildah:
-            _as_root_of_a_user_namespace()
+            _become_root_of_a_user_namespace()
         action()
     except (BuildError, OSError) as error:
         print(f"image: {error}", file=sys.stderr)

@@ -54,7 +54,8 @@ def main() -> int:
         print(f"mypy --platform {system}", flush=True)
         # The code behind a command's refusal is unreachable there.
         options = [f"--platform={system}", f"--cache-dir=.mypy_cache/{system}", "--no-warn-unreachable"]
-        failed |= subprocess.call([sys.executable, "-m", "mypy", *options, *arguments]) != 0
+        status = subprocess.call([sys.executable, "-m", "mypy", *options, *arguments])
+        failed |= status != 0
     return int(failed)
 
 

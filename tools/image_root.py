@@ -98,7 +98,9 @@ class Sources:
 
     def add_tree(self, tree: Path, at: str = "", record: str = "") -> None:
         """Lay a directory over the base at the path `at`. With dpkg's `record`, it is the content of that package."""
-        package = record and self._add_record(record)
+        package = ""
+        if record:
+            package = self._add_record(record)
         for name, path in _walk(tree):
             place = self._place(at + name)
             self.files[place] = path

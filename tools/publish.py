@@ -147,8 +147,8 @@ def check_tested(archives: Iterable[Path], checksums: Path) -> None:
             )
 
 
-def _program(name: str) -> str:
-    """The machine's own program, or else the version that the tests use. Raises BuildError."""
+def _provide_program(name: str) -> str:
+    """The machine's own program, or else the tests' version, which is installed at first use. Raises BuildError."""
     # The lab's modules load only on Linux.
     from chaos.lab.errors import LabError
     from chaos.lab.kubernetes.programs import tool
@@ -170,8 +170,8 @@ class Signer:
         if login:
             (work / "config.json").symlink_to(login.absolute())
             environment.append(f"DOCKER_CONFIG={work}")
-        self._cosign = [*environment, _program("cosign")]
-        self._syft = [*environment, _program("syft")]
+        self._cosign = [*environment, _provide_program("cosign")]
+        self._syft = [*environment, _provide_program("syft")]
         self._options = ["--yes", "--allow-http-registry"] if plain else ["--yes"]
         if key != KEYLESS:
             run(
@@ -327,7 +327,9 @@ def push(
         build(source, archives)
     with workplace() as work:
         login = login_file(registry.host, work)
-        signer = Signer(key, login, work, plain=plain) if key else None
+        signer = None
+        if key:
+            signer = Signer(key, login, work, plain=plain)
         packages = {name: package_chart(repository, work, name) for name in CHARTS}
         buildah = Buildah(work)
         buildah("manifest", "create", "index")

@@ -227,7 +227,7 @@ def simulate(
 )
 def demo(context: typer.Context) -> None:
     """Start a local test cluster, announce an address, power off its node, and measure the failover."""
-    raise typer.Exit(_in_the_lab("demo", "chaos.demo", context.args))
+    raise typer.Exit(_run_in_the_lab("demo", "chaos.demo", context.args))
 
 
 @app.command(
@@ -238,10 +238,10 @@ def demo(context: typer.Context) -> None:
 )
 def lab(context: typer.Context) -> None:
     """Run a local test cluster until Ctrl-C. It prints KUBECONFIG and the URL of its web page."""
-    raise typer.Exit(_in_the_lab("lab", "chaos.lab.__main__", context.args))
+    raise typer.Exit(_run_in_the_lab("lab", "chaos.lab.__main__", context.args))
 
 
-def _daemon(context: typer.Context) -> None:
+def _run_daemon(context: typer.Context) -> None:
     """Run the speaker, the controller or the reporter, and exit with its status."""
     name = str(context.command.name)
     if sys.platform == "linux":
@@ -257,7 +257,7 @@ for _name, _line in (
     ("controller", "Run the Deployment's process, which allocates addresses."),
     ("reporter", "Run the optional process that marks a dead node's Pods as not ready."),
 ):
-    app.command(_name, help=_line, context_settings=PASS_THROUGH, rich_help_panel=_PODS)(_daemon)
+    app.command(_name, help=_line, context_settings=PASS_THROUGH, rich_help_panel=_PODS)(_run_daemon)
 
 
 @app.command(
@@ -347,7 +347,7 @@ def version(as_json: Json = False) -> None:
         typer.echo(f"vipring {__version__}")
 
 
-def _in_the_lab(name: str, module: str, arguments: list[str]) -> int:
+def _run_in_the_lab(name: str, module: str, arguments: list[str]) -> int:
     """Run `main` of a module of the local test cluster, and return its exit status.
 
     The command fails with a message in the container image, which lacks the package `chaos`.

@@ -33,7 +33,7 @@ def run(*command, cwd=ROOT, **variables):
     return subprocess.run(command, cwd=cwd, env=environment, capture_output=True, text=True, check=False)
 
 
-def program(path, text):
+def write_program(path, text):
     path.parent.mkdir(parents=True, exist_ok=True)
     path.write_text(f"#!/bin/bash\n{text}\n")
     path.chmod(0o755)
@@ -45,13 +45,13 @@ def test_the_probe_finds_what_the_machine_allows(prefix, access):
 
 
 def test_the_probe_knows_another_system(tmp_path):
-    program(tmp_path / "uname", "echo Darwin")
+    write_program(tmp_path / "uname", "echo Darwin")
     assert run("bash", "tools/lab-access.sh", PATH=f"{tmp_path}:{os.environ['PATH']}").stdout == "other\n"
 
 
 def test_another_system_runs_the_portable_tests_and_is_sent_to_docker_for_the_image(tmp_path):
-    program(tmp_path / "uname", "echo Darwin")
-    program(tmp_path / "python", "true")
+    write_program(tmp_path / "uname", "echo Darwin")
+    write_program(tmp_path / "python", "true")
     path = f"{tmp_path}:{os.environ['PATH']}"
     *_, tests, last = run(
         "make", *WITHOUT_INSTALLING, f"BIN={tmp_path}", "test", PATH=path
@@ -104,7 +104,7 @@ def test_whoever_needs_a_lab_is_refused_before_any_installation(arguments, tmp_p
 )
 def test_make_test_ends_with_what_it_left_out(access, stages, marker, reason, tmp_path):
     # This pytest finds two tests in each stage.
-    program(
+    write_program(
         tmp_path / "python", '[[ "$*" != *--collect-only* ]] || printf "a::one\\na::two\\n2 collected\\n"'
     )
     options = (*WITHOUT_INSTALLING, "--old-file=main-tools", f"BIN={tmp_path}", f"LAB={access}")
@@ -145,8 +145,8 @@ deb-systemd-helper --quiet was-enabled web.service || touch "$DPKG_ROOT/stays-of
 
 
 def test_an_installed_service_is_neither_started_nor_enabled(tmp_path):
-    program(tmp_path / "bin/apt-get", APT)
-    program(tmp_path / "bin/python", 'test -e "$DPKG_ROOT/stays-off"')
+    write_program(tmp_path / "bin/apt-get", APT)
+    write_program(tmp_path / "bin/python", 'test -e "$DPKG_ROOT/stays-off"')
     header = (
         "BEGIN INIT INFO",
         "Provides: web",
@@ -154,7 +154,7 @@ def test_an_installed_service_is_neither_started_nor_enabled(tmp_path):
         "Default-Stop: 0 1 6",
         "END INIT INFO",
     )
-    program(
+    write_program(
         tmp_path / "etc/init.d/web",
         "\n".join(f"{'###' if 'INIT' in line else '#'} {line}" for line in header),
     )

@@ -82,7 +82,7 @@ def told(notification):
     return lambda session: session.receive(encode_notification(notification), LATER)
 
 
-def closed_at_once(session):
+def close_at_once(session):
     session._backoff._failures = BUSY_ATTEMPTS
     session.closed("closed", LATER)
 
@@ -95,7 +95,7 @@ def closed_at_once(session):
         (State.ESTABLISHED, told(Notification(Code.HOLD_TIMER)), "", False),
         (State.ESTABLISHED, lambda session: session.closed("reset", LATER), "", False),
         (State.OPEN_SENT, told(cease(Cease.REJECTED)), "", True),
-        (State.OPEN_SENT, closed_at_once, "", True),
+        (State.OPEN_SENT, close_at_once, "", True),
     ],
 )
 @pytest.mark.anyio

@@ -170,7 +170,8 @@ def test_ci_fails_with_any_stage_and_then_vouches_for_no_image(ci, tmp_path, tar
 
 
 def test_ci_fails_if_a_later_stage_has_changed_the_image(ci, tmp_path):
-    assert ci("images", rebuild="image")[0].returncode != 0
+    done, _ = ci("images", rebuild="image")
+    assert done.returncode != 0
     assert not (tmp_path / "tested.sha256").exists()
 
 

@@ -57,7 +57,7 @@ class AuthResult(IntEnum):
 class Review(Enum):
     """What to do about a token without a cached result: START a review, or JOIN the one in flight.
 
-    After START, pass the review's result to `Authorizer.reviewed`.
+    After START, pass the review's result to `Authorizer.finish_review`.
     """
 
     START = auto()

@@ -122,7 +122,7 @@ class Connection(H11Protocol):
         self._client = str(address(client) or client)
         self._own = is_own(client, server)
         self.logger = cast("logging.Logger", _ClientLogger(self.logger, {"client": self._client}))
-        self._check()
+        self._close_when_idle()
         self._end_worst(
             [other for other in self.connections if isinstance(other, Connection) and other is not self],
             self.most - 1,
@@ -200,7 +200,7 @@ class Connection(H11Protocol):
             self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
         self.transport.abort()
 
-    def _check(self) -> None:
+    def _close_when_idle(self) -> None:
         closing = self.transport.is_closing()
         now = self.loop.time()
         before = self._unsent
@@ -216,4 +216,4 @@ class Connection(H11Protocol):
         elif now - self._used >= IDLE_S:
             self.give_up()
             return
-        self._next_check = self.loop.call_later(IDLE_S / 4, self._check)
+        self._next_check = self.loop.call_later(IDLE_S / 4, self._close_when_idle)

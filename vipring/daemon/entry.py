@@ -99,8 +99,10 @@ def speaker(argv: Sequence[str]) -> int:
     if refused := sandbox.refusal():
         return fail("speaker", refused, EXIT_FAILED)
 
-    if {"-h", "--help"} & set(argv) and (status := _speaker_help(argv)) is not None:
-        return status
+    if {"-h", "--help"} & set(argv):
+        status = _print_speaker_help(argv)
+        if status is not None:
+            return status
 
     # The speaker and both of its child processes need these modules. Importing them before the forks shares the memory.
     import ipaddress  # noqa: F401
@@ -134,7 +136,7 @@ def speaker(argv: Sequence[str]) -> int:
         responder.limit_arp(options.arp_limit)
         responder.pace(options.gratuitous_per_s)
         responder.repeat_every(options.gratuitous_interval_s)
-        return _speaker(options, responder, ndp, relay, process)
+        return _run_speaker(options, responder, ndp, relay, process)
     except FlagError as error:
         return fail("speaker", str(error), error.status)
     except AnnouncerError as error:
@@ -146,7 +148,7 @@ def speaker(argv: Sequence[str]) -> int:
             relay.stop()
 
 
-def _speaker_help(argv: Sequence[str]) -> int | None:
+def _print_speaker_help(argv: Sequence[str]) -> int | None:
     """Print the speaker's help and exit, without forking or dropping a capability.
 
     Returns an exit status for invalid flags, or None if `-h` or `--help` was only another flag's value.
@@ -178,7 +180,7 @@ def _launch_relay() -> tuple[Link, int] | None:
     return launched
 
 
-def _speaker(
+def _run_speaker(
     options: SpeakerOptions,
     responder: Responder,
     ndp: Responder,

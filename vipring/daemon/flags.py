@@ -103,7 +103,7 @@ def _parser(program: str, description: str, example: str) -> argparse.ArgumentPa
         metavar="CLASS",
         help="serve only Services with this loadBalancerClass (default: those without one)",
     )
-    _without_effect(parser, *_IDLE)
+    _add_ignored(parser, *_IDLE)
     return parser
 
 
@@ -147,15 +147,15 @@ def _process_parser(
     return parser
 
 
-def _switch(parser: argparse.ArgumentParser, flag: str, text: str, values: str = "BOOL") -> None:
+def _add_switch(parser: argparse.ArgumentParser, flag: str, text: str, values: str = "BOOL") -> None:
     """Add a Go-style boolean flag, for which `--flag` alone means `--flag=true`."""
     parser.add_argument(flag, metavar=values, nargs="?", const="true", help=text)
 
 
-def _without_effect(parser: argparse.ArgumentParser, *names: str) -> None:
+def _add_ignored(parser: argparse.ArgumentParser, *names: str) -> None:
     """Add flags that are accepted and ignored, so that MetalLB's container arguments work unchanged."""
     for name in names:
-        _switch(parser, f"--{name}", "accepted for compatibility with MetalLB, and ignored", "VALUE")
+        _add_switch(parser, f"--{name}", "accepted for compatibility with MetalLB, and ignored", "VALUE")
 
 
 def speaker_parser() -> argparse.ArgumentParser:
@@ -202,7 +202,7 @@ def speaker_parser() -> argparse.ArgumentParser:
         metavar="FILE",
         help=f"MetalLB's memberlist configuration file (default: {DEFAULT_RING_CONFIG}, if it exists)",
     )
-    _switch(
+    _add_switch(
         parser,
         "--ml-wan-config",
         "use memberlist's WAN settings instead of its LAN settings, unless there is a memberlist configuration file",
@@ -253,7 +253,7 @@ def speaker_parser() -> argparse.ArgumentParser:
         help="election order for address owners: current (MetalLB 0.11 and later) or v0.9 (default: the order "
         "of the running speakers)",
     )
-    _switch(
+    _add_switch(
         parser,
         "--ignore-exclude-lb",
         "also announce from nodes labelled node.kubernetes.io/exclude-from-external-load-balancers, such "
@@ -261,7 +261,7 @@ def speaker_parser() -> argparse.ArgumentParser:
         "`always` has this effect",
         "BOOL|always",
     )
-    _switch(
+    _add_switch(
         parser,
         f"--{CORDON_FLAG}",
         "move addresses off cordoned nodes, for example during `kubectl drain`; takes effect once all "
@@ -292,7 +292,7 @@ def speaker_parser() -> argparse.ArgumentParser:
         help="LOCAL_PREF sent to iBGP peers if an advertisement has no localPref (default: 0, as in MetalLB's "
         "native mode; its FRR modes send 100)",
     )
-    _switch(
+    _add_switch(
         parser,
         "--ready-without-bgp",
         "become ready without waiting for a BGP session that other speakers have, so that a rolling update continues",
@@ -305,7 +305,7 @@ def speaker_parser() -> argparse.ArgumentParser:
     )
     _add_relay_flags(parser)
     parser.add_argument("--insecure-ring", action="store_true", help="run the ring without encryption")
-    _without_effect(parser, *_IDLE_OF_SPEAKER)
+    _add_ignored(parser, *_IDLE_OF_SPEAKER)
     return parser
 
 
@@ -317,7 +317,7 @@ def _add_relay_flags(parser: argparse.ArgumentParser) -> None:
         "(VIPRING_RELAY; default: auto); `on` keeps the speaker unready if the relay is unavailable; "
         "`off` removes the relay's rules",
     )
-    _switch(
+    _add_switch(
         parser,
         f"--{RESET_FLAG}",
         "reset connections from this node and its Pods to a dead node's API server, and to the Pods there "
@@ -331,13 +331,13 @@ def _add_relay_flags(parser: argparse.ArgumentParser) -> None:
         f"{high:g}s; raise it for virtual machines with long pauses ({GRACE_VARIABLE}; default: "
         f"{DEFAULT_GRACE_S:g}s)",
     )
-    _switch(
+    _add_switch(
         parser,
         f"--{IDLE_CLIENTS_FLAG}",
         "after the grace period, also reset idle connections that went through a dead node; this records "
         f"each client's address and port in another node's kernel ({IDLE_CLIENTS_VARIABLE}; default: true)",
     )
-    _switch(
+    _add_switch(
         parser,
         f"--{YIELD_FLAG}",
         "move layer 2 addresses off a node that keeps losing packets to other nodes and its gateway, "
@@ -352,7 +352,7 @@ def controller_parser() -> argparse.ArgumentParser:
         "The Deployment process. It allocates an address to each LoadBalancer Service.",
         "example: vipring controller --port=7472 --config=config",
     )
-    _switch(
+    _add_switch(
         parser,
         "--require-lease",
         "always require leader election, even if access to the Lease is denied; needed with more than one replica",
@@ -363,7 +363,7 @@ def controller_parser() -> argparse.ArgumentParser:
         help="keep the API servers in the EndpointSlice of this Service of the namespace; "
         "the chart's apiServer.address sets it",
     )
-    _without_effect(parser, *_IDLE_OF_CONTROLLER)
+    _add_ignored(parser, *_IDLE_OF_CONTROLLER)
     return parser
 
 

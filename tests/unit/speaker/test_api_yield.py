@@ -116,23 +116,19 @@ def test_a_server_that_cannot_be_checked_or_fails_single_checks_keeps_the_addres
     server = Server()
     assert server.run_and_read_owner("unchecked", 100) == "n1"
     for _ in range(10):
-        assert server.run_and_read_owner("notReady", 1) == server.run_and_read_owner("ready", 1) == "n1"
+        assert server.run_and_read_owner("notReady", 1) == "n1"
+        assert server.run_and_read_owner("ready", 1) == "n1"
 
 
 def test_a_server_that_keeps_failing_waits_longer_each_time():
     server = Server()
     for hold_s in (30, 60, 120, 240, 480, LONGEST_HOLD_S, LONGEST_HOLD_S):
-        assert (
-            server.run_and_read_owner("notReady", 10)
-            == server.run_and_read_owner("ready", hold_s - 1)
-            == "n2"
-        )
+        assert server.run_and_read_owner("notReady", 10) == "n2"
+        assert server.run_and_read_owner("ready", hold_s - 1) == "n2"
         assert server.run_and_read_owner("ready", 1) == "n1"
     server.run_and_read_owner("ready", LONGEST_HOLD_S)
-    assert (server.run_and_read_owner("notReady", 10), server.run_and_read_owner("ready", HOLD_S)) == (
-        "n2",
-        "n1",
-    )
+    assert server.run_and_read_owner("notReady", 10) == "n2"
+    assert server.run_and_read_owner("ready", HOLD_S) == "n1"
 
 
 def test_it_yields_nothing_beside_a_member_that_cannot_read_single_prefixes():

@@ -59,12 +59,14 @@ class Node:
 
 def test_a_booted_node_waits_until_the_pods_of_every_node_answer():
     booted = Node(None)
-    assert (booted.run(1), booted.wait.leaves_to) == (WaitStatus(POD_NETWORK), OTHERS)
+    assert booted.run(1) == WaitStatus(POD_NETWORK)
+    assert booted.wait.leaves_to == OTHERS
     booted.found = TARGETS
     booted.answering = [ON_N2]
     assert booted.run(REST_S) == WaitStatus(POD_NETWORK, ("n3",))
     booted.answering = [ON_N3]
-    assert (booted.run(1), booted.wait.leaves_to, booted.wait.probing) == (None, frozenset(), False)
+    assert booted.run(1) is None
+    assert (booted.wait.leaves_to, booted.wait.probing) == (frozenset(), False)
     booted.run(BOOT_WAIT_S)
     assert booted.lines == ["waitingForPodNetwork"]
 
@@ -74,7 +76,8 @@ def test_one_broken_node_gets_no_address_and_delays_a_boot_only_briefly():
     booted.answering = [ON_N2]
     booted.run(1)
     assert booted.wait.leaves_to == {"n2"}
-    assert (booted.run(REST_S + 1), booted.wait.probing) == (None, False)
+    assert booted.run(REST_S + 1) is None
+    assert booted.wait.probing is False
 
 
 def test_a_minority_of_answers_is_no_proof():
@@ -85,17 +88,21 @@ def test_a_minority_of_answers_is_no_proof():
 
 def test_a_restart_sends_no_probe_and_does_not_wait():
     restarted = Node(booted=False, proxy=False)
-    assert (restarted.run(5), restarted.probes, restarted.wait.unproven) == (None, [], False)
+    assert restarted.run(5) is None
+    assert (restarted.probes, restarted.wait.unproven) == ([], False)
 
 
 @pytest.mark.parametrize("found", [{}, TARGETS], ids=["only Local Services", "Pods answer"])
 def test_a_booted_node_waits_for_its_own_proxy(found):
     booted = Node(found, proxy=False)
     booted.answering = [ON_N2, ON_N3]
-    assert (booted.run(0.5), booted.lines) == (WaitStatus(SERVICE_PROXY), [])
-    assert (booted.run(60), booted.wait.leaves_to) == (WaitStatus(SERVICE_PROXY), OTHERS)
+    assert booted.run(0.5) == WaitStatus(SERVICE_PROXY)
+    assert booted.lines == []
+    assert booted.run(60) == WaitStatus(SERVICE_PROXY)
+    assert booted.wait.leaves_to == OTHERS
     booted.wait.proxy_works()
-    assert (booted.run(0.25), booted.wait.unproven) == (None, False)
+    assert booted.run(0.25) is None
+    assert booted.wait.unproven is False
     assert booted.lines == ["waitingForServiceProxy"]
 
 
@@ -109,7 +116,8 @@ def test_without_a_proxy_a_node_leaves_addresses_also_to_nodes_with_silent_pods(
 def test_the_wait_for_the_proxy_has_the_same_deadline():
     booted = Node({}, proxy=False)
     assert booted.run(BOOT_WAIT_S) == WaitStatus(SERVICE_PROXY)
-    assert (booted.run(0.25), booted.wait.gave_up, booted.wait.probing) == (None, True, False)
+    assert booted.run(0.25) is None
+    assert (booted.wait.gave_up, booted.wait.probing) == (True, False)
     assert booted.lines == ["waitingForServiceProxy", "serviceProxyMissing"]
 
 
@@ -119,7 +127,8 @@ def test_both_waits_share_one_deadline():
     assert booted.run(20) == WaitStatus(KUBE_PROXY)
     booted.lacks_kube_proxy = False
     assert booted.run(BOOT_WAIT_S - 20).reason == POD_NETWORK
-    assert (booted.run(1), booted.wait.expired, booted.wait.unproven) == (None, True, False)
+    assert booted.run(1) is None
+    assert (booted.wait.expired, booted.wait.unproven) == (True, False)
     assert booted.lines == ["waitingForKubeProxy", "waitingForPodNetwork", "podNetworkUnreachable"]
     assert len(booted.probes) <= len(TARGETS) * SYNS_A_ROUND * BOOT_WAIT_S / ROUND_S
 
@@ -135,7 +144,8 @@ def test_the_wait_for_kube_proxy_ends_also_after_a_restart():
 def test_in_a_cold_start_a_node_announces_until_another_one_can_serve():
     booted = Node()
     booted.others = frozenset()
-    assert (booted.run(5), booted.wait.unproven) == (None, True)
+    assert booted.run(5) is None
+    assert booted.wait.unproven is True
     booted.others = OTHERS
     assert booted.run(0.25).reason == POD_NETWORK
 
@@ -172,17 +182,20 @@ def test_a_booted_node_waits_until_its_old_pods_have_left_its_service_proxy(foun
     booted.listed = {(OWN,)}
     booted.answering = [ON_N2, ON_N3]
     booted.refusing = [OWN]
-    assert (booted.run(60), booted.wait.leaves_to) == (WaitStatus(POD_NETWORK, ("n1",)), OTHERS)
+    assert booted.run(60) == WaitStatus(POD_NETWORK, ("n1",))
+    assert booted.wait.leaves_to == OTHERS
     booted.listed = {(OWN._replace(port=81),)}
     assert booted.run(5) == WaitStatus(POD_NETWORK, ("n1",))
-    assert (booted.run(0.25), booted.wait.unproven) == (None, False)
+    assert booted.run(0.25) is None
+    assert booted.wait.unproven is False
 
 
 def test_the_wait_for_old_pods_leaves_no_address_to_a_node_whose_pods_never_answered():
     booted = Node()
     booted.listed = {(OWN,)}
     booted.answering = [ON_N2]
-    assert (booted.run(60), booted.wait.leaves_to) == (WaitStatus(POD_NETWORK, ("n1",)), {"n2"})
+    assert booted.run(60) == WaitStatus(POD_NETWORK, ("n1",))
+    assert booted.wait.leaves_to == {"n2"}
 
 
 def test_own_pods_that_accept_a_syn_on_any_port_end_the_wait():
@@ -200,7 +213,8 @@ def test_an_own_pod_that_never_listens_delays_a_boot_until_the_deadline():
     booted = Node({})
     booted.listed = {(OWN,)}
     assert booted.run(BOOT_WAIT_S) is not None
-    assert (booted.run(0.25), booted.wait.probing) == (None, False)
+    assert booted.run(0.25) is None
+    assert booted.wait.probing is False
 
 
 @pytest.mark.parametrize("policy", ["Cluster", "Local"])
@@ -220,7 +234,8 @@ def test_a_waiting_node_keeps_only_the_elected_addresses_that_no_other_can_serve
     prefixes = withheld(made.election, "n1", OTHERS)
     said = lost_by(Meta.decode(meta("0", eligible=True, lost=prefixes, waiting=True)))
     made.set_members({"n1": said, "n2": frozenset(), "n3": frozenset()}, "joined")
-    assert settled(made).owned() == [ip_address("198.18.1.40")]
+    settled(made)
+    assert made.owned() == [ip_address("198.18.1.40")]
     assert made.unowned == 0
     assert withheld(made.election, "n1", OTHERS) == prefixes
     assert not fits(prefixes, by_segment=False)
@@ -232,7 +247,8 @@ def test_only_addresses_that_the_node_would_win_take_room_in_the_metadata():
     prefixes = withheld(made.election, "n1", OTHERS)
     assert fits(prefixes, by_segment=True)
     made.set_members({"n1": prefixes, "n2": frozenset(), "n3": frozenset()}, "joined")
-    assert set(settled(made).owned()) == {ip_address(f"198.18.1.{each}") for each in range(0, 200, 20)}
+    settled(made)
+    assert set(made.owned()) == {ip_address(f"198.18.1.{each}") for each in range(0, 200, 20)}
 
 
 def test_the_cover_has_every_address_and_none_of_the_others():
@@ -248,6 +264,8 @@ def test_a_waiting_node_advertises_only_the_routes_that_no_other_has():
     made = decider(("198.18.2.1", "Cluster", EVERYWHERE), ("198.18.2.2", "Local", ONLY_HERE))
     both = made.table
     made.leave_to(OTHERS)
-    assert settled(made).table == {ip_address("198.18.2.2")}
+    settled(made)
+    assert made.table == {ip_address("198.18.2.2")}
     made.leave_to(frozenset())
-    assert (settled(made).table, len(both)) == (both, 2)
+    settled(made)
+    assert (made.table, len(both)) == (both, 2)

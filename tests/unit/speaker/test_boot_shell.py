@@ -13,31 +13,28 @@ ELSEWHERE = ("198.18.1.250", "Local", {"n2": EVERYWHERE["n2"]})
 
 def test_with_only_local_services_a_node_takes_nothing_until_its_proxy_answers(cluster_ip):
     booted = Booted(decider(ELSEWHERE), n2=RUNNING)
-    assert (
-        booted.run_and_read_withheld(),
-        booted.run_and_read_withheld(0.1),
-        booted.run_and_read_withheld(60),
-    ) == (ALL, ALL, ALL)
+    assert booted.run_and_read_withheld() == ALL
+    assert booted.run_and_read_withheld(0.1) == ALL
+    assert booted.run_and_read_withheld(60) == ALL
     assert booted.state.wait == WaitStatus(SERVICE_PROXY)
     assert first_reason(booted.state).code == Unready.SERVICE_PROXY
     assert [each.endpoint for each in cluster_ip.sent] == [(bytes([198, 19, 128, 1]), 443)] * 2
     cluster_ip.answers = cluster_ip.sent[-1:]
-    assert (booted.run_and_read_withheld(), booted.state.wait, booted.ring.advertised_meta.waiting) == (
-        NOTHING,
-        None,
-        False,
-    )
+    assert booted.run_and_read_withheld() == NOTHING
+    assert (booted.state.wait, booted.ring.advertised_meta.waiting) == (None, False)
 
 
 def test_the_rules_of_kube_proxy_are_proof_enough(cluster_ip):
     booted = Booted(decider(ELSEWHERE), n2=RUNNING)
     booted.ring.set_kube_proxy(frozenset({4}))
-    assert (booted.run_and_read_withheld(), cluster_ip.sent) == (NOTHING, [])
+    assert booted.run_and_read_withheld() == NOTHING
+    assert cluster_ip.sent == []
 
 
 def test_a_restart_does_not_ask_the_proxy(cluster_ip):
     restarted = Booted(decider(ELSEWHERE), booted=False, n2=RUNNING)
-    assert (restarted.run_and_read_withheld(), cluster_ip.sent) == (NOTHING, [])
+    assert restarted.run_and_read_withheld() == NOTHING
+    assert cluster_ip.sent == []
 
 
 def test_outside_a_pod_there_is_no_proxy_to_wait_for():
@@ -46,21 +43,16 @@ def test_outside_a_pod_there_is_no_proxy_to_wait_for():
 
 def test_a_node_takes_nothing_while_its_own_pod_is_listed_but_silent():
     booted = Booted(decider(LOCAL), n2=RUNNING)
-    assert (booted.run_and_read_withheld(), booted.run_and_read_withheld(60)) == (ALL, ALL)
+    assert booted.run_and_read_withheld() == ALL
+    assert booted.run_and_read_withheld(60) == ALL
     assert booted.state.wait == WaitStatus(POD_NETWORK, ("n1",))
 
 
 def test_a_node_that_gave_up_says_so():
     booted = Booted(decider(WEB), n2=RUNNING)
-    assert (
-        booted.run_and_read_withheld(),
-        booted.run_and_read_withheld(70),
-        booted.ring.advertised_meta.gave_up,
-    ) == (
-        ALL,
-        ALL,
-        False,
-    )
+    assert booted.run_and_read_withheld() == ALL
+    assert booted.run_and_read_withheld(70) == ALL
+    assert booted.ring.advertised_meta.gave_up is False
     assert booted.run_and_read_withheld(BOOT_WAIT_S - 70) == NOTHING
     assert (booted.ring.advertised_meta.waiting, booted.ring.advertised_meta.gave_up, booted.state.wait) == (
         False,
@@ -88,7 +80,8 @@ def test_a_late_configuration_does_not_make_the_node_eligible():
     booted = Booted(made, n2=RUNNING)
     assert booted.run_and_read_withheld() == ALL
     made.set_config(config)
-    assert (booted.run_and_read_withheld(), made.pending) == (ALL, True)
+    assert booted.run_and_read_withheld() == ALL
+    assert made.pending is True
     settled(made)
     assert booted.run_and_read_withheld() == ALL
 

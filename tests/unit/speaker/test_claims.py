@@ -256,7 +256,8 @@ def test_a_speaker_with_another_secret_is_named_once_and_each_host_each_time() -
         True,
         True,
     ]
-    assert not any(claims.note_logged(STRANGER) for _ in range(3))
+    for _ in range(3):
+        assert not claims.note_logged(STRANGER)
 
 
 def test_who_else_uses_an_announced_address_is_shown_until_that_is_over() -> None:

@@ -83,7 +83,8 @@ def test_a_cordon_sends_nothing_back_to_a_labelled_node(label_first):
             plain, metadata=msgspec.structs.replace(plain.metadata, annotations={SPREAD: "true"})
         )
     )
-    owner = settle(made).owner(VIP)
+    settle(made)
+    owner = made.owner(VIP)
     made.set_node(cordoned(labelled(owner, **{MAINTENANCE_LABEL: "true"})))
     for name in set(NODES) - {owner}:
         made.set_node(cordoned(node(name)))
@@ -180,7 +181,8 @@ def test_a_cordoned_node_keeps_its_route_as_a_backup(stage):
 
 
 def test_a_new_address_on_a_cordoned_node_gets_a_backup_route_too(stage):
-    set_cordons(stage.decider, ["n1"]).remove_service("default/web")
+    set_cordons(stage.decider, ["n1"])
+    stage.decider.remove_service("default/web")
     run_past_graceful_shutdown(stage)
     assert routes(stage) == {}
     stage.decider.set_service(service("web", str(ROUTED)))
@@ -189,7 +191,8 @@ def test_a_new_address_on_a_cordoned_node_gets_a_backup_route_too(stage):
 
 
 def test_the_label_still_withdraws_the_route_of_a_cordoned_node(stage):
-    set_cordons(stage.decider, ["n1"]).set_node(cordoned(labelled("n1", **{MAINTENANCE_LABEL: "true"})))
+    set_cordons(stage.decider, ["n1"])
+    stage.decider.set_node(cordoned(labelled("n1", **{MAINTENANCE_LABEL: "true"})))
     run_past_graceful_shutdown(stage)
     assert routes(stage) == {}
 
@@ -197,7 +200,8 @@ def test_the_label_still_withdraws_the_route_of_a_cordoned_node(stage):
 def test_plan_status_and_event_know_the_backup_while_the_other_sessions_are_down():
     made = set_cordons(decider(), ["n1"])
     made.set_config(replace(CONFIG, peers=(ONE,)))
-    planned = planned_bgp(settle(made), {NodeSession(name, "198.18.0.1:179") for name in ("n2", "n3")})
+    settle(made)
+    planned = planned_bgp(made, {NodeSession(name, "198.18.0.1:179") for name in ("n2", "n3")})
     (route,) = planned.routes["n1"]["198.18.0.1"]
     assert (planned.routed, route.communities) == ({ROUTED}, ("65535:0",))
     assert planned_bgp(made).routes["n2"]["198.18.0.1"][0].communities == ()

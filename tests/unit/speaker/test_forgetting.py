@@ -103,7 +103,7 @@ def test_the_name_of_a_deleted_node_is_forgotten(bench, monkeypatch):
 def sweep(claims, told, nodes, now):
     told.places.clear()
     claims.forget_deleted(nodes, now)
-    return told.places
+    return list(told.places)
 
 
 @pytest.mark.parametrize("meta", [META, b""], ids=["vipring", "MetalLB"])
@@ -115,7 +115,8 @@ def test_a_member_is_forgotten_a_day_after_it_has_left_both_ring_and_cluster(met
     for name in names[:2]:
         claims.member_changed(view(name, "198.18.0.12", MemberState.DEAD, meta=meta))
     nodes = {"n1", "only-dead"}
-    assert sweep(claims, told, nodes, 0.0) == sweep(claims, told, nodes, KEPT_S - 1) == []
+    assert sweep(claims, told, nodes, 0.0) == []
+    assert sweep(claims, told, nodes, KEPT_S - 1) == []
     assert sweep(claims, told, nodes, KEPT_S) == [("forgotten", {"gone"})]
     assert "gone" not in {*claims._located, *claims._met}
     claims.member_changed(view("gone", "198.18.0.12", meta=meta))
@@ -127,4 +128,5 @@ def test_nothing_is_forgotten_before_the_nodes_are_read():
     claims = Claims("n1", told)
     for state in (MemberState.ALIVE, MemberState.DEAD):
         claims.member_changed(view("n2", "198.18.0.12", state, meta=META))
-    assert sweep(claims, told, set(), 0.0) == sweep(claims, told, set(), KEPT_S) == []
+    assert sweep(claims, told, set(), 0.0) == []
+    assert sweep(claims, told, set(), KEPT_S) == []

@@ -41,5 +41,6 @@ def test_each_decision_of_the_lane_is_counted_once() -> None:
     assert shown(made) == {"doubts": 2, "vetoes": vetoes, "verdicts": 1, "false_deaths": 0, "deaths": 1}
 
     # It comes back as the same process: the verdict was wrong.
-    assert of(MemberJoined, made.hear(alive("a", 10, incarnation=2, meta=META)))
+    outputs = made.hear(alive("a", 10, incarnation=2, meta=META))
+    assert of(MemberJoined, outputs)
     assert shown(made) == {"doubts": 2, "vetoes": vetoes, "verdicts": 1, "false_deaths": 1, "deaths": 1}

@@ -68,7 +68,8 @@ def test_only_a_speaker_that_is_alone_probes_and_names_its_gateway():
     assert not liveness.document(table()).gateway
     liveness.probed(link_proven=True)
     company = table(view("n3", "198.18.0.3"))
-    assert (liveness.take_probe_target(company, 0.0), liveness.document(company).gateway) == (None, False)
+    assert liveness.take_probe_target(company, 0.0) is None
+    assert liveness.document(company).gateway is False
     assert [liveness.take_probe_target(table(), at) for at in (0.0, PROBE_GAP_S / 2, PROBE_GAP_S)] == [
         DEAD,
         None,

@@ -101,15 +101,9 @@ def test_it_yields_while_the_loss_lasts_and_for_the_hold_time():
 def test_the_hold_time_doubles_if_the_loss_returns_with_the_address():
     owner = Owner()
     for hold_s in (HOLD_S, 2 * HOLD_S, 4 * HOLD_S):
-        assert (
-            owner.run_and_see_if_kept(LOSSY),
-            owner.run_and_see_if_kept(CLEAN, hold_s - 1),
-            owner.run_and_see_if_kept(CLEAN),
-        ) == (
-            False,
-            False,
-            True,
-        )
+        assert not owner.run_and_see_if_kept(LOSSY)
+        assert not owner.run_and_see_if_kept(CLEAN, hold_s - 1)
+        assert owner.run_and_see_if_kept(CLEAN)
 
 
 @pytest.mark.parametrize(
@@ -119,7 +113,8 @@ def test_the_hold_time_doubles_if_the_loss_returns_with_the_address():
 )
 def test_it_yields_only_among_healthy_nodes(others):
     owner = Owner(**others)
-    assert (owner.run_and_see_if_kept(LOSSY, 60), owner.lines) == (True, [])
+    assert owner.run_and_see_if_kept(LOSSY, 60)
+    assert owner.lines == []
 
 
 def test_it_yields_only_if_the_relay_keeps_the_connections():
@@ -134,7 +129,8 @@ def test_it_yields_only_if_the_relay_keeps_the_connections():
 def test_it_yields_only_if_it_also_loses_packets_to_a_gateway(gateway):
     owner = Owner()
     owner.link.gateway = gateway
-    assert (owner.run_and_see_if_kept(LOSSY, 60), owner.lines) == (True, [])
+    assert owner.run_and_see_if_kept(LOSSY, 60)
+    assert owner.lines == []
     owner.link.gateway = LOSSY
     assert not owner.run_and_see_if_kept(LOSSY, 1)
 
@@ -183,7 +179,8 @@ def test_of_two_that_yield_one_stops_and_waits_for_its_turn():
     owner.others |= {"n0": YIELDING, "n4": RUNNING}
     assert owner.run_and_see_if_kept(LOSSY)
     del owner.others["n0"]
-    assert (owner.run_and_see_if_kept(LOSSY, TURN_S - 1), owner.run_and_see_if_kept(LOSSY)) == (True, False)
+    assert owner.run_and_see_if_kept(LOSSY, TURN_S - 1)
+    assert not owner.run_and_see_if_kept(LOSSY)
 
 
 def test_an_overload_that_follows_the_address_is_taken_back_and_kept():
@@ -194,7 +191,8 @@ def test_an_overload_that_follows_the_address_is_taken_back_and_kept():
     assert owner.run_and_see_if_kept(CLEAN, 10)
     owner.others["n3"] = naming("n1")
     assert owner.run_and_see_if_kept(LOSSY, 3 * HOLD_S)
-    assert (owner.run_and_see_if_kept(CLEAN, HOLD_S), owner.run_and_see_if_kept(LOSSY)) == (True, False)
+    assert owner.run_and_see_if_kept(CLEAN, HOLD_S)
+    assert not owner.run_and_see_if_kept(LOSSY)
 
 
 def test_the_journal_names_the_loss_and_no_failed_link():

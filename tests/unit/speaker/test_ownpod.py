@@ -60,13 +60,15 @@ def watched(*pods):
 )
 async def test_the_list_overrules_a_lagging_watch(listed, stays):
     api = Api(*listed)
-    assert (await watched(OWN).stays(api), api.lists) == (stays, 1)
+    assert await watched(OWN).stays(api) == stays
+    assert api.lists == 1
 
 
 @pytest.mark.parametrize("seen", [[], [pod(node="n2")], [OWN, DELETED], [OWN, DELETED, SUCCESSOR]])
 async def test_an_unknown_or_deleted_pod_needs_no_list(seen):
     api = Api(OWN, SUCCESSOR)
-    assert (await watched(*seen).stays(api), api.lists) == (False, 0)
+    assert await watched(*seen).stays(api) is False
+    assert api.lists == 0
 
 
 async def test_the_successor_of_a_removed_pod_is_not_taken_for_it():

@@ -22,7 +22,8 @@ NEVER_HAD = FLUSHED._replace(seen_here=False)
 def flushed(made=None, missing=FLUSHED, **others):
     """n1 has run for long, and has just noticed that the rules are missing."""
     node = Booted(made or decider(WEB), booted=False, **others)
-    assert (node.run_and_read_withheld(), node.run_and_read_withheld(10 * BOOT_WAIT_S)) == (NOTHING, NOTHING)
+    assert node.run_and_read_withheld() == NOTHING
+    assert node.run_and_read_withheld(10 * BOOT_WAIT_S) == NOTHING
     node.relay.missing = missing
     assert node.run_and_read_withheld() == NOTHING
     return node
@@ -30,16 +31,15 @@ def flushed(made=None, missing=FLUSHED, **others):
 
 def test_a_node_without_rules_leaves_its_addresses_until_the_relay_is_back():
     node = flushed(n2=RUNNING)
-    assert (node.run_and_read_withheld(), node.run_and_read_withheld(10 * BOOT_WAIT_S)) == (ALL, ALL)
+    assert node.run_and_read_withheld() == ALL
+    assert node.run_and_read_withheld(10 * BOOT_WAIT_S) == ALL
     assert (node.state.wait, node.state.why_not_ready()) == (WaitStatus(KUBE_PROXY_LOST), None)
     assert samples(node.state)["vipring_kube_proxy_rules_lost", ()] == 1
     node.relay.missing = None
-    assert (node.run_and_read_withheld(), node.state.wait, node.ring.advertised_meta.waiting) == (
-        ALL,
-        None,
-        True,
-    )
-    assert (node.run_and_read_withheld(AGAIN_S), node.ring.advertised_meta.waiting) == (NOTHING, False)
+    assert node.run_and_read_withheld() == ALL
+    assert (node.state.wait, node.ring.advertised_meta.waiting) == (None, True)
+    assert node.run_and_read_withheld(AGAIN_S) == NOTHING
+    assert node.ring.advertised_meta.waiting is False
     assert [each.event for each in node.lines] == ["kubeProxyLost", "serviceProxyRestored"]
 
 
@@ -61,12 +61,14 @@ def test_it_withdraws_the_routes_that_another_node_has():
     node = flushed(made, n2=RUNNING)
     assert [bool(made.offers(ip_address(each))) for each in (shared, own)] == [True, True]
     node.run_and_read_withheld()
-    assert [bool(settled(made).offers(ip_address(each))) for each in (shared, own)] == [False, True]
+    settled(made)
+    assert [bool(made.offers(ip_address(each))) for each in (shared, own)] == [False, True]
 
 
 def test_if_no_node_can_do_better_the_addresses_stay():
     node = flushed(n2=WAITING)
-    assert (node.run_and_read_withheld(), node.ring.advertised_meta.waiting) == (NOTHING, True)
+    assert node.run_and_read_withheld() == NOTHING
+    assert node.ring.advertised_meta.waiting is True
     assert node.state.wait == WaitStatus(KUBE_PROXY_LOST, keeps_addresses=True)
     node.others["n2"] = GAVE_UP
     assert node.run_and_read_withheld() == ALL, (
@@ -78,7 +80,8 @@ def test_the_first_node_to_recover_has_no_hold_down():
     node = flushed(n2=WAITING)
     node.run_and_read_withheld()
     node.relay.missing = None
-    assert (node.run_and_read_withheld(), node.ring.advertised_meta.waiting) == (NOTHING, False)
+    assert node.run_and_read_withheld() == NOTHING
+    assert node.ring.advertised_meta.waiting is False
 
 
 def test_an_address_that_only_this_node_can_announce_stays():
@@ -102,12 +105,8 @@ def test_a_node_with_another_proxy_keeps_its_addresses_also_while_the_api_server
     cluster_ip.answers = cluster_ip.sent[-1:]
     assert node.run_and_read_withheld() == NOTHING
     cluster_ip.answers = []
-    assert (node.run_and_read_withheld(600), node.state.wait, node.lines, len(cluster_ip.sent)) == (
-        NOTHING,
-        None,
-        [],
-        1,
-    )
+    assert node.run_and_read_withheld(600) == NOTHING
+    assert (node.state.wait, node.lines, len(cluster_ip.sent)) == (None, [], 1)
 
 
 def test_kube_proxys_answer_in_another_ip_version_proves_nothing(cluster_ip):
@@ -125,7 +124,8 @@ def test_a_speaker_that_restarts_after_the_flush_does_not_take_the_addresses_bac
     node.run_and_read_withheld()
     node.run_and_read_withheld()
     assert node.state.wait == WaitStatus(KUBE_PROXY)
-    assert (node.run_and_read_withheld(BOOT_WAIT_S), node.state.wait) == (ALL, WaitStatus(KUBE_PROXY_LOST))
+    assert node.run_and_read_withheld(BOOT_WAIT_S) == ALL
+    assert node.state.wait == WaitStatus(KUBE_PROXY_LOST)
 
 
 def test_without_a_probe_a_node_that_never_had_the_rules_may_have_another_proxy():

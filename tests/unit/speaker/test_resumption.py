@@ -43,7 +43,7 @@ class Bench:
                 self.speaker._inbox.popleft()()
         return lines
 
-    def said(self, *events, later_s=0.0):
+    def feed_and_summarize(self, *events, later_s=0.0):
         """The same as event and subject."""
         return [
             (line["event"], line.get("service") or line.get("interface") or line.get("addresses"))
@@ -80,10 +80,10 @@ ANNOUNCED = [
 
 def test_each_expiry_and_each_resumption_is_one_line(bench):
     for _ in range(2):
-        assert bench.said(expiry()) == [("leaseExpired", 5)]
-        assert bench.said(*announcing(*REST)) == []
-        assert bench.said(*announcing(VIP)) == [("announcingResumed", 5)]
-    assert bench.said(later_s=RESUME_S) == []
+        assert bench.feed_and_summarize(expiry()) == [("leaseExpired", 5)]
+        assert bench.feed_and_summarize(*announcing(*REST)) == []
+        assert bench.feed_and_summarize(*announcing(VIP)) == [("announcingResumed", 5)]
+    assert bench.feed_and_summarize(later_s=RESUME_S) == []
 
 
 async def test_status_metrics_events_and_the_journal_still_show_the_interruption(bench):
@@ -118,9 +118,9 @@ async def test_status_metrics_events_and_the_journal_still_show_the_interruption
 )
 def test_an_address_that_another_had_is_logged_as_withdrawn_and_announced(bench, report):
     bench.feed_and_tick(expiry())
-    assert sorted(bench.said(report)) == WITHDRAWN
-    assert bench.said(*announcing(*REST)) == [("announcingResumed", 4)]
-    assert sorted(bench.said(*announcing(VIP))) == ANNOUNCED
+    assert sorted(bench.feed_and_summarize(report)) == WITHDRAWN
+    assert bench.feed_and_summarize(*announcing(*REST)) == [("announcingResumed", 4)]
+    assert sorted(bench.feed_and_summarize(*announcing(VIP))) == ANNOUNCED
 
 
 def test_an_address_that_does_not_resume_is_logged_as_withdrawn(bench):
@@ -130,21 +130,21 @@ def test_an_address_that_does_not_resume_is_logged_as_withdrawn(bench):
         ("serviceWithdrawn", str(VIP), "leaseExpired")
     ] * 2
     assert (resumed["event"], resumed["addresses"]) == ("announcingResumed", 4)
-    assert sorted(bench.said(*announcing(VIP))) == ANNOUNCED
+    assert sorted(bench.feed_and_summarize(*announcing(VIP))) == ANNOUNCED
 
 
 def test_a_service_that_is_deleted_meanwhile_is_logged_as_withdrawn(bench):
     bench.feed_and_tick(expiry())
     bench.decider.remove_service("default/s4")
     bench.decide()
-    assert bench.said() == [("serviceWithdrawn", "default/s4")]
+    assert bench.feed_and_summarize() == [("serviceWithdrawn", "default/s4")]
 
 
 def test_a_service_that_was_being_withdrawn_does_not_resume(bench):
     bench.decider.remove_service("default/s4")
     bench.decide()
     bench.feed_and_tick(expiry())
-    assert bench.said(*announcing(ADDRESSES[4])) == [("serviceWithdrawn", "default/s4")]
+    assert bench.feed_and_summarize(*announcing(ADDRESSES[4])) == [("serviceWithdrawn", "default/s4")]
 
 
 def test_a_new_service_and_a_new_interface_are_logged(bench):
@@ -152,12 +152,15 @@ def test_a_new_service_and_a_new_interface_are_logged(bench):
     bench.decider.set_service(service("new", str(VIP)))
     bench.decider.set_slice(piece("new", "n1"))
     bench.decide()
-    assert bench.said(*announcing(VIP), Announced(VIP, "eth2", 1.0)) == [
+    assert bench.feed_and_summarize(*announcing(VIP), Announced(VIP, "eth2", 1.0)) == [
         ("announced", "eth2"),
         ("serviceAnnounced", "default/new"),
     ]
 
 
 def test_a_second_expiry_before_all_have_resumed_loses_no_address(bench):
-    assert bench.said(expiry(), *announcing(VIP), expiry()) == [("leaseExpired", 5), ("leaseExpired", 1)]
-    assert bench.said(*announcing(*ADDRESSES)) == [("announcingResumed", 5)]
+    assert bench.feed_and_summarize(expiry(), *announcing(VIP), expiry()) == [
+        ("leaseExpired", 5),
+        ("leaseExpired", 1),
+    ]
+    assert bench.feed_and_summarize(*announcing(*ADDRESSES)) == [("announcingResumed", 5)]

@@ -69,12 +69,12 @@ class Stage:
         self.table.update(member)
         return member
 
-    def member(self, name: str, order: str = "", *, given: bool = False) -> None:
+    def update_member(self, name: str, order: str = "", *, given: bool = False) -> None:
         meta = Meta(software="vipring", version="1", order=order, order_given=given).encode()
         self.put(view(name, "198.18.0.12", meta=meta))
         self.news.heard(MemberUpdated(self.members[name]))
 
-    def says(self, name: str, *lost: str, released: bool = False) -> None:
+    def report_lost(self, name: str, *lost: str, released: bool = False) -> None:
         """A member has lost these prefixes; `released`: it does not know that others may own the rest."""
         prefixes = None if released else tuple(map(ip_network, lost))
         meta = our_meta(eligible=not lost, lost=prefixes)
@@ -83,7 +83,7 @@ class Stage:
         self.news.update_mode()
         self.state.decider.take(1.0)
 
-    def order(self) -> Order:
+    def update_and_read_order(self) -> Order:
         self.news.update_mode()
         return self.state.decider.election.order
 
@@ -92,13 +92,13 @@ def test_an_old_speaker_sets_the_order_and_its_end_does_not() -> None:
     stage = Stage()
     stage.state.peers.set_pod(NEW)
     stage.news.joined()
-    assert stage.order() is Order.CURRENT
+    assert stage.update_and_read_order() is Order.CURRENT
     stage.state.peers.set_pod(OLD)
     stage.news.pods_changed()
-    assert stage.order() is Order.V09
+    assert stage.update_and_read_order() is Order.V09
     stage.state.peers.remove_pod("old")
     stage.news.pods_changed()
-    assert stage.order() is Order.V09
+    assert stage.update_and_read_order() is Order.V09
     assert stage.orders == [("current", False), ("v0.9", False), ("v0.9", False)]
 
 
@@ -113,13 +113,13 @@ def test_who_joins_knows_the_order_before_its_first_decision() -> None:
 def test_all_follow_a_speaker_that_was_told_the_order() -> None:
     stage = Stage()
     stage.news.joined()
-    stage.member("n2", "v0.9")
-    assert stage.order() is Order.V09
-    stage.member("n3", "current", given=True)
-    assert stage.order() is Order.CURRENT
-    stage.member("n2", "current")
+    stage.update_member("n2", "v0.9")
+    assert stage.update_and_read_order() is Order.V09
+    stage.update_member("n3", "current", given=True)
+    assert stage.update_and_read_order() is Order.CURRENT
+    stage.update_member("n2", "current")
     stage.news.heard(MemberLeft(stage.put(view("n3", "198.18.0.12", MemberState.LEFT))))
-    assert stage.order() is Order.CURRENT
+    assert stage.update_and_read_order() is Order.CURRENT
 
 
 def test_a_flag_wins_and_who_differs_is_named_once() -> None:
@@ -128,7 +128,7 @@ def test_a_flag_wins_and_who_differs_is_named_once() -> None:
     stage.state.peers.set_pod(pod("digest", "metallb/speaker@sha256:0"))
     stage.news.joined()
     stage.news.pods_changed()
-    assert stage.order() is Order.CURRENT
+    assert stage.update_and_read_order() is Order.CURRENT
     assert stage.orders[-1] == ("current", True)
     told = [(line.event, line.fields["reason"]) for line in stage.lines]
     assert told == [
@@ -149,20 +149,20 @@ def test_a_member_keeps_the_addresses_of_the_segments_that_it_has_not_lost() -> 
         decider.set_node(node(name))
     stage.news.joined()
     for name in ("n2", "n3", "n4"):
-        stage.says(name)
+        stage.report_lost(name)
     first = decider.ranking(VIP).nodes[0]
     assert first != "n1", "the test needs a member that owns the address"
-    stage.says(first, "198.19.0.0/16")
+    stage.report_lost(first, "198.19.0.0/16")
     assert decider.owner(VIP) == first
-    stage.says(first, "198.19.0.0/16", "198.18.0.0/16")
+    stage.report_lost(first, "198.19.0.0/16", "198.18.0.0/16")
     assert decider.owner(VIP) != first
     assert decider.ranking(VIP).reason(first) is Reason.SEGMENT_LOST
-    stage.says(first, "198.19.0.0/16")
+    stage.report_lost(first, "198.19.0.0/16")
     assert decider.owner(VIP) == first
     other = next(name for name in ("n2", "n3", "n4") if name != first)
-    stage.says(other, released=True)
+    stage.report_lost(other, released=True)
     assert decider.owner(VIP) != first, "the released speaker takes it for a member without addresses"
-    stage.says(other)
+    stage.report_lost(other)
     assert decider.owner(VIP) == first
 
 
@@ -240,7 +240,7 @@ def test_the_owner_announces_again_while_a_dead_members_speaker_runs(runs):
     stage = Stage()
     announcer = layer2(stage.state)
     announcer.heard(Announced(VIP, "eth0", 1.0))
-    stage.member("n2")
+    stage.update_member("n2")
     stage.put(view("n3", "198.18.0.13", MemberState.DEAD))
     stage.state.peers.set_pod(builders_pod("speaker-3", "n3", "198.18.0.13"))
     stage.news.update_mode()

@@ -49,7 +49,7 @@ class Cluster:
         self.scans = {name: Unannounced() for name in NODES}
         self.hands_over = ""
         self.answering: set[Address] = set()
-        self.look(0.0)
+        self.decide_and_tick(0.0)
 
     def state(self, decider: Decider) -> SpeakerState:
         answering = self.answering if decider.node == self.hands_over else set()
@@ -58,7 +58,7 @@ class Cluster:
         )
         return cast("SpeakerState", made)
 
-    def look(self, now: float) -> None:
+    def decide_and_tick(self, now: float) -> None:
         for decider, events in zip(self.deciders, self.events, strict=True):
             decider.take(now)
             events.tick(self.state(decider), now)
@@ -69,7 +69,7 @@ def test_one_event_says_that_nobody_announces_a_service_any_more() -> None:
     for decider in made.deciders:
         decider.set_slice(piece("web", "node-a", ready=False))
     for now in (1.0, 2.0, 1.0 + SETTLED_S, 60.0, REPEAT_S):
-        made.look(now)
+        made.decide_and_tick(now)
     assert made.recorder.events == [
         (
             "Service default/web",
@@ -103,7 +103,7 @@ def test_one_event_names_an_address_that_the_configuration_leaves_unannounced(ob
     for decider in made.deciders:
         decider.set_config(config(pool(), *objects))
     for now in (1.0, 1.0 + SETTLED_S, 60.0, REPEAT_S):
-        made.look(now)
+        made.decide_and_tick(now)
     assert [(kind, reason, why in message) for _, kind, reason, message in made.recorder.events] == (
         [("Warning", "notAnnounced", True)] if why else []
     )
@@ -114,7 +114,7 @@ def test_an_event_is_repeated_before_kubernetes_deletes_it() -> None:
     for decider in made.deciders:
         decider.set_config(config(pool()))
     for now in (1.0, 1.0 + SETTLED_S, 1.0 + SETTLED_S + REPEAT_S):
-        made.look(now)
+        made.decide_and_tick(now)
     first, second = made.recorder.events
     assert first == second
 
@@ -125,7 +125,7 @@ def test_a_service_that_is_scaled_to_zero_gets_no_repeated_event() -> None:
         decider.set_service(edited(service("web", "198.18.1.1"), {"spec selector": {"app": "web"}}))
         decider.set_slice(piece("web"))
     for now in (1.0, 1.0 + SETTLED_S, 60.0, 2 * REPEAT_S, 4 * REPEAT_S):
-        made.look(now)
+        made.decide_and_tick(now)
     ((*_, message),) = made.recorder.events
     assert "Unless its Pods are scaled to zero, correct spec.selector (now app=web)" in message
 
@@ -148,7 +148,7 @@ def warnings(steps) -> list[str]:
             decider.set_slice(structs.replace(piece("web"), endpoints=endpoints))
         for _ in range(seconds // 5):
             now += 5
-            made.look(now)
+            made.decide_and_tick(now)
     return [message.split(". ")[1].split(",")[0] for *_, message in made.recorder.events]
 
 
@@ -169,8 +169,8 @@ def test_unrelated_edits_do_not_repeat_an_event() -> None:
     for start in (1.0, 21.0, 41.0):
         for decider in made.deciders:
             decider.set_config(config(pool()))
-        made.look(start)
-        made.look(start + SETTLED_S)
+        made.decide_and_tick(start)
+        made.decide_and_tick(start + SETTLED_S)
     assert len(made.recorder.events) == 1
 
 
@@ -179,8 +179,8 @@ def test_a_repair_that_reveals_the_next_mistake_gets_a_new_event() -> None:
     for start, objects in ((1.0, [bgp()]), (20.0, [bgp("peers: [another]"), peer()])):
         for decider in made.deciders:
             decider.set_config(config(pool(), *objects))
-        made.look(start)
-        made.look(start + SETTLED_S)
+        made.decide_and_tick(start)
+        made.decide_and_tick(start + SETTLED_S)
     assert [cause_of(message).partition("because ")[2] for *_, message in made.recorder.events] == [
         "there is no BGP peer",
         "the advertisement names no existing peer",
@@ -194,12 +194,12 @@ def test_a_new_service_gets_time_to_start_its_pods() -> None:
         decider.set_service(service("never", "198.18.1.3"))
         decider.set_service(service("foreign", "198.19.9.9"))
     for now in (1.0, 1.0 + SETTLED_S, POD_START_S):
-        made.look(now)
+        made.decide_and_tick(now)
     for decider in made.deciders:
         decider.set_slice(piece("slow", "node-a"))
     assert made.recorder.events == []
     for now in (1.0 + POD_START_S, 1.0 + POD_START_S + SETTLED_S):
-        made.look(now)
+        made.decide_and_tick(now)
     ((about, _, _, message),) = made.recorder.events
     assert about == "Service default/never"
     assert message.startswith('nobody announces "198.18.1.3": no ready endpoint')
@@ -213,7 +213,7 @@ def test_each_of_many_unannounced_services_gets_its_event() -> None:
         for number in range(2, count + 1):
             decider.set_service(service(f"s{number}", f"198.18.1.{number}"))
     for now in range(1, 40):
-        made.look(now)
+        made.decide_and_tick(now)
     assert len({about for about, *_ in made.recorder.events}) == len(made.recorder.events) == count
 
 
@@ -225,7 +225,7 @@ def test_one_event_names_a_pool_that_holds_addresses_of_nodes() -> None:
     for decider in made.deciders:
         decider.set_node(own)
     for now in (1.0, 1.0 + SETTLED_S, 60.0):
-        made.look(now)
+        made.decide_and_tick(now)
     ((about, kind, reason, message),) = made.recorder.events
     assert (about, kind, reason) == ("ConfigMap metallb-system/config", "Warning", "poolOverNodes")
     assert message == made.deciders[0].pools_over_nodes()["lan"]
@@ -245,23 +245,23 @@ def test_a_node_in_maintenance_says_when_its_addresses_have_moved() -> None:
     made.answering = {VIP}
     label(owner)
     for now in (1.0, 1.0 + MOVED_S):
-        made.look(now)
+        made.decide_and_tick(now)
     assert made.recorder.events == [], "it still answers"
     made.answering = set()
     for now in (5.0, 5.0 + MOVED_S, 60.0):
-        made.look(now)
+        made.decide_and_tick(now)
     about = f"Node /{owner}"
     moved = (about, "Normal", "maintenance", "in maintenance: no address is announced here any more")
     assert made.recorder.events == [moved]
     label(*NODES)
     for now in (70.0, 70.0 + MOVED_S, 80.0):
-        made.look(now)
+        made.decide_and_tick(now)
     kept = f"in maintenance, but still announced here, as no other node can: {VIP} (default/web)"
     assert (about, "Normal", "maintenance", kept) in made.recorder.events
     assert len(made.recorder.events) == 1 + len(NODES)
     made.recorder.events.clear()
     made.deciders[0].set_node(node(NODES[0]))
     for now in (90.0, 90.0 + MOVED_S, 100.0):
-        made.look(now)
+        made.decide_and_tick(now)
     over = "maintenance is over: this node takes its addresses back"
     assert made.recorder.events == [(f"Node /{NODES[0]}", "Normal", "maintenance", over)]

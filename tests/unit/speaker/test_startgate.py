@@ -49,9 +49,11 @@ def test_the_gate_closes_again_when_the_first_configuration_needs_rules():
     rules = Rules()
     announcers = (wire, rules)
     gate = StartGate(rules)
-    for batch, rules.prepared in enumerate([True, False]):
+    for batch, prepared in enumerate([True, False]):
+        rules.prepared = prepared
         gate.apply_decisions(announcers, batch)
-    assert (gate.try_open(announcers, 100), wire.batches) == ([], [0])
+    assert gate.try_open(announcers, 100) == []
+    assert wire.batches == [0]
     rules.prepared = True
     assert gate.try_open(announcers, 101) == [1]
 
@@ -63,7 +65,8 @@ def test_the_wait_does_not_run_out_while_the_relay_is_blocked():
     rules.prepared = True
     rules.blocked = True
     gate.apply_decisions(announcers, 1)
-    assert gate.try_open(announcers, 0) == gate.try_open(announcers, 20) == []
+    assert gate.try_open(announcers, 0) == []
+    assert gate.try_open(announcers, 20) == []
     rules.prepared = False
     rules.blocked = False
     assert gate.try_open(announcers, 20 + MAX_WAIT_S / 2) == []

@@ -51,15 +51,15 @@ async def test_a_conflict_shows_in_the_state_until_the_membership_changes(monkey
     writer = StatusWriter(None, made, lambda _: (), namespace="system", rng=random.Random(1))
     repairs = writer._layer2.repairs
 
-    async def search():
+    async def change_and_take_due():
         repairs.changed()
         return await repairs.take_due(lambda: ["default/web"])
 
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(writer.run, came)
-        while await search():
+        while await change_and_take_due():
             assert made.undone() == {}
         assert made.undone() == {"ServiceL2Status": ["default/web"]}
         made.member_event("n2", "memberAlive", 0.0)
-        assert await search() == ["default/web"]
+        assert await change_and_take_due() == ["default/web"]
         tasks.cancel_scope.cancel()

@@ -132,13 +132,13 @@ def test_frames_of_claims_are_understood_by_speakers_that_hold_one_size(
         b"\xff" * 6, b"\x02" * 6, 2, b"\x02" * 6, bytes([198, 18, 0, 1]), bytes(6), bytes([198, 18, 1, 1])
     )
 
-    def understood(by: Signer, said: bytes) -> bool:
+    def try_accept(by: Signer, said: bytes) -> bool:
         trailer = read(arp.trailer(said))
         assert trailer is not None
         return by.try_accept(frame, trailer)
 
-    assert [understood(released, said) for said in ours.sign_for_all(frame, Kind.HELLO)].count(True) == 1
-    turns = [understood(released, ours.sign_rotating(frame, Kind.ANNOUNCEMENT, turn)) for turn in range(4)]
+    assert [try_accept(released, said) for said in ours.sign_for_all(frame, Kind.HELLO)].count(True) == 1
+    turns = [try_accept(released, ours.sign_rotating(frame, Kind.ANNOUNCEMENT, turn)) for turn in range(4)]
     assert turns.count(True) == 2
-    assert understood(ours, released.sign(frame, Kind.HELLO))
-    assert understood(released, ours.sign(frame, Kind.OFFER, to=released.hash))
+    assert try_accept(ours, released.sign(frame, Kind.HELLO))
+    assert try_accept(released, ours.sign(frame, Kind.OFFER, to=released.hash))

@@ -287,11 +287,11 @@ async def test_without_an_interface_it_says_that_it_may_not_own_addresses(
         stage.keeper.set_able(True)
         assert not stage.keeper.eligible, "not before the interface has been there for a while"
 
-        def api_synced() -> bool:
+        def tick_and_see_if_eligible() -> bool:
             stage.keeper.tick()
             return stage.keeper.eligible
 
-        await until(api_synced)
+        await until(tick_and_see_if_eligible)
         await until(lambda: (meta := meta_of(peer, "n1")) is not None and meta.eligible)
         stage.keeper.set_able(True)
         stage.keeper.set_able(False)

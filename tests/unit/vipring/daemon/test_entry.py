@@ -115,7 +115,7 @@ def test_the_responder_is_told_its_pace(monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.setattr(resident, "_launch_relay", lambda: None)
     monkeypatch.setattr(launch, "launch", lambda _: responder)
     monkeypatch.setattr(launch, "require_raw_sockets", lambda: None)
-    monkeypatch.setattr(resident, "_speaker", lambda *_: 0)
+    monkeypatch.setattr(resident, "_run_speaker", lambda *_: 0)
     monkeypatch.setattr(resident, "_end_on_sigterm", lambda: None)
     flags = ["--gratuitous-rate=500", "--gratuitous-arp-interval=30", "--arp-limit=15"]
     assert resident.speaker(["--node-name=n1", *flags]) == 0
@@ -133,7 +133,7 @@ import os, signal
 from announcer.layer2.process import launch
 from vipring.daemon import entry as resident
 launch.require_raw_sockets = lambda: None
-resident._speaker = resident._run = lambda *_: os.kill(os.getpid(), signal.SIGTERM) or 3
+resident._run_speaker = resident._run = lambda *_: os.kill(os.getpid(), signal.SIGTERM) or 3
 raise SystemExit(resident.{program}(["--node-name=n1"] if "{program}" == "speaker" else []))
 """
     done = subprocess.run(

@@ -303,6 +303,10 @@ async def test_an_ended_connection_frees_its_buffers_without_a_full_collection(m
         alive.add(protocol)
         made(protocol, transport)
 
+    def collect_young_and_see_if_freed():
+        gc.collect(0)
+        return not alive
+
     monkeypatch.setattr(sslproto.SSLProtocol, "connection_made", note_connection)
     gc.disable()
     try:
@@ -313,11 +317,13 @@ async def test_an_ended_connection_frees_its_buffers_without_a_full_collection(m
                 )
                 await until(lambda: alive)
                 gc.collect(1)  # the connection is in the oldest generation now
-                stream = sent and await TLSStream.wrap(plain, server_side=False, ssl_context=unverified())
-                await (stream or plain).send(sent or b"GET / HTTP/1.1\r\n\r\n")
+                stream = plain
+                if sent:
+                    stream = await TLSStream.wrap(plain, server_side=False, ssl_context=unverified())
+                await stream.send(sent or b"GET / HTTP/1.1\r\n\r\n")
                 with contextlib.suppress(*ENDED):
-                    await (stream or plain).receive()
-            await until(lambda: gc.collect(0) >= 0 and not alive)
+                    await stream.receive()
+            await until(collect_young_and_see_if_freed)
     finally:
         gc.enable()
 

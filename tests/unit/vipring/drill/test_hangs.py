@@ -138,7 +138,11 @@ def gateway(hangs, released):
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self):
             with suppress(OSError):
-                self.send_response_only(504 if hangs.acquire(blocking=False) and released.wait(60) else 200)
+                status = 200
+                if hangs.acquire(blocking=False):
+                    was_released = released.wait(60)
+                    status = 504 if was_released else 200
+                self.send_response_only(status)
                 self.end_headers()
 
     class Server(ThreadingHTTPServer):

@@ -86,7 +86,8 @@ def test_steps_that_lower_no_count_are_left_to_all(saved):
     ]
     assert "1. Have the Pod" in saved(world, "--all").stdout
     assert [each["id"] for each in json.loads(saved(world, "--json").stdout)["steps"]] == ["toleration"]
-    screen = saved(world.run(SHOP, "n1")).stdout
+    world.run(SHOP, "n1")
+    screen = saved(world).stdout
     assert ("1. Run a second" in screen, "2. " in screen, "No single step" in screen) == (True, False, False)
 
 

@@ -111,7 +111,8 @@ def test_an_address_with_one_candidate_is_lost_unless_it_follows_its_pod():
     )
     assert world.told(DIRECT) == "untilRepair onlyAnnouncer"
     owner = world.cluster.rows[2].owner
-    assert world.run(DIRECT, owner, service=LOCAL).told(DIRECT) == "7m singleNode"
+    world.run(DIRECT, owner, service=LOCAL)
+    assert world.told(DIRECT) == "7m singleNode"
     world.lists["l2advertisements"][f"{HOME}/l2"]["spec"]["nodeSelectors"] = [
         {"matchLabels": {"kubernetes.io/hostname": owner}}
     ]

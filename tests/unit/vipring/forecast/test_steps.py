@@ -238,7 +238,7 @@ def test_a_managed_object_gets_no_command(marks, where):
     assert [each for each in steps if each.command or where not in each.text] == []
 
 
-def scaled(world, key):
+def add_autoscaler(world, key):
     target = {"kind": "Deployment", "name": key.partition("/")[2]}
     world.put("horizontalpodautoscalers", f"{key}-hpa", spec={"scaleTargetRef": target})
 
@@ -248,7 +248,7 @@ def test_an_autoscaler_that_exists_or_may_exist_prevents_the_command():
     world.sees_autoscalers = False
     assert (world.step(SITE).command, "If it has an autoscaler" in world.step(SITE).text) == ("", True)
     world.sees_autoscalers = True
-    scaled(world, SHOP)
+    add_autoscaler(world, SHOP)
     assert (world.step(SITE).command, "HorizontalPodAutoscaler shop-hpa" in world.step(SITE).text) == (
         "",
         True,
@@ -262,7 +262,7 @@ def test_only_a_known_charts_value_is_named():
     assert "Set 3 replicas in the values of the release store." in world.step(SITE).text
     meta["labels"] = {"helm.sh/chart": "traefik-37.1.1_up37.1.0"}
     assert "Set deployment.replicas=3 in" in world.step(SITE).text
-    scaled(world, FRONT)
+    add_autoscaler(world, FRONT)
     assert "Set autoscaling.minReplicas=3 in" in world.step(SITE).text
 
 
@@ -299,7 +299,7 @@ def test_envoys_single_proxy_gets_a_step_without_a_command():
 
 def test_an_autoscalers_deployment_gets_no_patch():
     world = World().run(SHOP, "n1", "n1")
-    scaled(world, SHOP)
+    add_autoscaler(world, SHOP)
     assert (world.step(SITE).id, world.step(SITE).command) == ("spread", "")
 
 
@@ -314,8 +314,10 @@ def test_the_counts_after_a_step_are_those_of_the_changed_cluster(front, service
     world = World(metallb=True)
     for number, node in enumerate(("n1", "n2", "n2", "n3", "n3")):
         world.run(f"a/a{number}", node).ingress(f"a{number}.test", f"a/a{number}", world.addresses[front])
-    before = forecast(world.run(front, "n1", labels=TRAEFIK, service=service).snapshot())
-    after = forecast(world.run(front, labels=TRAEFIK, service=service).snapshot())
+    world.run(front, "n1", labels=TRAEFIK, service=service)
+    before = forecast(world.snapshot())
+    world.run(front, labels=TRAEFIK, service=service)
+    after = forecast(world.snapshot())
     (step,) = (each for each in before.steps if each.workload == f"Deployment {front}")
     down = [sum(each.with_vipring.down for each in found.deaths) for found in (before, after)]
     today = [sum(each.today.down for each in found.deaths) for found in (before, after)]

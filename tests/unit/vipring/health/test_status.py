@@ -247,7 +247,7 @@ def test_the_list_of_marked_pods_is_cut(tmp_path) -> None:
     assert "ReporterCannotWork" not in short
 
 
-def without_relay(api):
+def turn_relay_off(api):
     api.serving = ("n1", "n3")
     api.edit = lambda status: replace(status, relay=RelayStatus("off", "off"))
 
@@ -265,7 +265,7 @@ def test_the_endpoints_of_a_dead_node_are_an_error_until_kubernetes_removes_them
             return overview(first), overview(known)
 
     with served(cluster(dead=["n3"]), tmp_path) as api:
-        without_relay(api)
+        turn_relay_off(api)
         before, after = anyio.run(follow, api)
     assert before.summary.startswith("Clients of 4 Services are affected")
     assert (before.findings[0].id, before.findings[0].node, after.verdict) == (
@@ -277,7 +277,7 @@ def test_the_endpoints_of_a_dead_node_are_an_error_until_kubernetes_removes_them
 
 def test_endpoints_that_may_not_be_listed_are_not_checked(tmp_path) -> None:
     with served(cluster(dead=["n3"]), tmp_path) as api:
-        without_relay(api)
+        turn_relay_off(api)
         api.refused["endpointslices"] = 403
         found = findings(collect(Where(kubeconfig=api.kubeconfig)))
     assert [each.id for each in found] == ["NodeDown", "RelayOff", "NotChecked"]

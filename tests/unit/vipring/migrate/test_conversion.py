@@ -17,7 +17,7 @@ def convert(old):
     return converted(old, Workload(SHIPPED[Ref(old.ref.kind, "metallb-system", old.part)]), None, [])
 
 
-def without_ring(old):
+def remove_ring(old):
     old.container["env"] = [each for name, each in old.env.items() if not name.startswith("METALLB_ML_")]
     return old
 
@@ -64,7 +64,7 @@ def test_a_key_that_is_mounted_already_is_not_mounted_again():
 
 
 def test_a_speaker_without_a_ring_gets_viprings_variables_except_those_of_the_ring():
-    old = without_ring(speaker())
+    old = remove_ring(speaker())
     old.container["env"].remove(old.env["METALLB_NODE_NAME"])
     names = convert(old).env
     assert "METALLB_NODE_NAME" in names
@@ -79,7 +79,7 @@ def test_port_0_turns_off_https_only_for_metallb(ours, port):
 
 
 def test_a_ring_that_is_turned_on_is_refused_once():
-    assert list(values.refusals({}, without_ring(speaker()), speaker())) == [
+    assert list(values.refusals({}, remove_ring(speaker()), speaker())) == [
         "old and new speakers would elect different owners: "
         "set speaker.memberlist.enabled=false, as the running speakers have it"
     ]

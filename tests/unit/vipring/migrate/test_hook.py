@@ -218,7 +218,9 @@ def test_keep_helm_leaves_roles_alone_that_are_not_the_releases():
     for tree in of_kind(paper.objects, *ROLES, *BINDINGS).values():
         del tree["metadata"]["annotations"]
     plain = deepcopy(paper)
-    assert grants(paper.take(keep_helm(paper).actions)) == grants(plain.take(plain.forward().actions))
+    paper.take(keep_helm(paper).actions)
+    plain.take(plain.forward().actions)
+    assert grants(paper) == grants(plain)
 
 
 def test_keep_helm_needs_a_chart():

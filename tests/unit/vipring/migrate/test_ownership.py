@@ -23,7 +23,7 @@ def installed(paper):
     return found_in(paper.objects, paper.speaker, paper.controller)
 
 
-def migrated(paper):
+def migrate(paper):
     return paper.take(paper.forward().actions)
 
 
@@ -93,13 +93,16 @@ def test_a_role_without_rules_comes_back():
     paper = Paper(Installation())
     ref = Ref("Role", SPACE, "controller")
     paper.objects[ref]["rules"] = None
-    assert migrated(paper).take(paper.back().actions).objects[ref]["rules"] is None
+    migrate(paper)
+    paper.take(paper.back().actions)
+    assert paper.objects[ref]["rules"] is None
 
 
 def test_the_controller_gets_the_lease_of_its_class():
     paper = Paper(Installation())
     paper.controller.container["args"].append("--lb-class=inner")
-    rules = [each for role in of_kind(migrated(paper).objects, *ROLES).values() for each in role["rules"]]
+    migrate(paper)
+    rules = [each for role in of_kind(paper.objects, *ROLES).values() for each in role["rules"]]
     (lease,) = (each for each in rules if "leases" in each["resources"] and "resourceNames" in each)
     assert lease["resourceNames"] == [lease_name("inner")] != [lease_name("")]
 
@@ -143,19 +146,21 @@ def test_a_rollback_keeps_a_new_crd_that_may_hold_configuration():
     paper = Paper(Installation())
     ref = Ref(CRD, "", "communities.metallb.io")
     del paper.objects[ref]
-    assert ref in migrated(paper).take(paper.back().actions).objects
+    migrate(paper)
+    paper.take(paper.back().actions)
+    assert ref in paper.objects
 
 
 @pytest.mark.parametrize(("minor", "cleared"), [(13, []), (14, [Clear(Ref("ServiceL2Status", SPACE))])])
 def test_a_rollback_clears_status_objects_only_for_a_metallb_that_writes_them(minor, cleared):
-    actions = migrated(Paper(Installation(minor))).back().actions
+    actions = migrate(Paper(Installation(minor))).back().actions
     assert [each for each in actions if isinstance(each, Clear)] == cleared
 
 
 def test_a_rollback_without_bgp_peers_has_no_note_on_sessions():
     paper = Paper(Installation())
     del paper.objects[Ref("BGPPeer", SPACE, "router")]
-    assert migrated(paper).back().notes == []
+    assert migrate(paper).back().notes == []
 
 
 @pytest.mark.parametrize(

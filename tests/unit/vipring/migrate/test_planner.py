@@ -83,7 +83,8 @@ def test_there_and_back_each_program_has_its_rights_while_it_runs(start):
     needed["registry.invalid/vipring"] = grants(move_forward(Paper(start)))
     for way in (paper.forward, paper.back):
         for action in way().actions:
-            for image in set(paper.take([action]).images()):
+            paper.take([action])
+            for image in set(paper.images()):
                 assert needed.get(image.partition(":")[0], set()) <= grants(paper), action
     assert paper.lasting() == Paper(start).lasting()
 
@@ -187,7 +188,8 @@ def test_a_ring_that_was_off_stays_off():
     paper = Paper(Installation())
     paper.speaker.container["env"] = [each for name, each in paper.speaker.env.items() if "_ML_" not in name]
     assert not any(each.ring for each in paper.forward().actions if isinstance(each, Ready))
-    assert not [name for name in move_forward(paper).speaker.env if "_ML_" in name]
+    move_forward(paper)
+    assert not [name for name in paper.speaker.env if "_ML_" in name]
 
 
 def test_another_image_replaces_vipring_and_the_way_back_stays():
@@ -360,7 +362,8 @@ def test_a_controller_on_a_dead_node_would_keep_the_next_from_starting():
 
 def test_a_second_run_begins_with_the_speaker_that_is_still_pending():
     paper = Paper(Installation())
-    pod = paper.objects[move_until_n1(paper)]
+    new_pod = move_until_n1(paper)
+    pod = paper.objects[new_pod]
     terms = {
         "nodeSelectorTerms": [{"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["n1"]}]}]
     }

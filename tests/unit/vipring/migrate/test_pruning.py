@@ -45,7 +45,8 @@ def test_all_but_the_users_resources_is_protected_until_the_way_back(marks, tool
     paper = managed(marks)
     move = paper.forward()
     assert any(note.startswith(tool) for note in move.notes)
-    for ref, tree in paper.take(move.actions).objects.items():
+    paper.take(move.actions)
+    for ref, tree in paper.objects.items():
         protected = at(tree, "metadata", "annotations").get(key, "").endswith(value)
         assert protected == (ref.kind not in USERS and ref.name != "vipring-migration"), ref
     assert not paper.forward().steps

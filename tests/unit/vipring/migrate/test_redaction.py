@@ -21,7 +21,7 @@ KEY = "-made-up"
 VARIABLE = {"name": "METALLB_ML_SECRET_KEY", "value": KEY}
 
 
-def applied(paper):
+def add_last_applied(paper):
     earlier = json.dumps({"spec": {"template": {"spec": {"containers": [{"env": [VARIABLE]}]}}}})
     paper.speaker.tree["metadata"]["annotations"] = {LAST_APPLIED: earlier}
 
@@ -41,14 +41,17 @@ def applied(paper):
         lambda paper: paper.add(
             "ConfigMap", "frr-startup", data={"frr.conf": f"neighbor 198.18.0.1 password {KEY}"}
         ),
-        applied,
+        add_last_applied,
     ],
 )
 @pytest.mark.parametrize("flags", [[], ["--json"], ["--json", "--back"]], ids=str)
 def test_a_dry_run_asks_for_files(change, flags, monkeypatch, tmp_path):
     paper = Paper(Installation(13, mode="frr"))
     change(paper)
-    move = paper.take(paper.forward().actions).back() if "--back" in flags else paper.forward()
+    move = paper.forward()
+    if "--back" in flags:
+        paper.take(move.actions)
+        move = paper.back()
     monkeypatch.setattr(command._Run, "look", lambda _: move)
     app = typer.Typer()
     app.command()(command.migrate)

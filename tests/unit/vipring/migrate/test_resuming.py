@@ -41,6 +41,7 @@ def migrate_fully(paper=None):
 
 
 def pod_on(paper, workload, node):
+    """Return the Pod, after giving it its own copy of its labels, so that a test can edit them."""
     (pod,) = (each for each in workload.pods(paper.objects).values() if node_of(each) == node)
     pod["metadata"]["labels"] = dict(pod["metadata"]["labels"])
     return pod
@@ -155,7 +156,8 @@ def test_an_upgrade_keeps_the_update_strategy_that_the_user_has_set_since():
 def test_under_on_delete_one_old_or_broken_speaker_shows_an_unfinished_migration(flaw, expected):
     paper = Paper(NATIVE)
     paper.speaker.tree["spec"]["updateStrategy"] = ON_DELETE
-    pod = pod_on(migrate_fully(paper), paper.speaker, "n2")
+    migrate_fully(paper)
+    pod = pod_on(paper, paper.speaker, "n2")
     if flaw == "old":
         del pod["metadata"]["labels"][REVISION]
     if flaw == "unready":
@@ -188,7 +190,8 @@ def with_two_frr_daemons():
     second["metadata"]["name"] = "frr-k8s-second"
     second["spec"]["selector"]["matchLabels"] = {"a": "b"}
     second["spec"]["template"]["metadata"]["labels"] = {"a": "b"}
-    return paper.take([Put(second, new=True)]), [Workload(paper.objects[FRR]), Workload(second)]
+    paper.take([Put(second, new=True)])
+    return paper, [Workload(paper.objects[FRR]), Workload(second)]
 
 
 def test_a_rollback_restarts_frr_k8s_only_on_the_node_where_a_pod_is_outdated():

@@ -34,7 +34,7 @@ PAGE = [
 STAND_INS = 'sleep() { :; }; kubectl() { case "$*" in *metrics) cat page;; *) echo True;; esac; }\n'
 
 
-def check(script, node):
+def add_check(script, node):
     return script.add_command(Ready(Pods("lb", "a=b", node), port=7472))
 
 
@@ -53,7 +53,7 @@ def check(script, node):
 )
 def test_the_check_names_what_the_metrics_lack(zero, missing, with_files, tmp_path):
     script = Script(directory=tmp_path if with_files else None, baseline=BASELINE, timeout_s=1)
-    commands = STAND_INS + check(script, "n1")
+    commands = STAND_INS + add_check(script, "n1")
     page = "\n".join(line[:-3] + "0.0" if number == zero else line for number, line in enumerate(PAGE))
     for path, text in (script.files | {tmp_path / "page": page}).items():
         path.write_text(text)
@@ -66,7 +66,9 @@ def test_the_check_names_what_the_metrics_lack(zero, missing, with_files, tmp_pa
 
 def test_with_files_the_commands_hold_no_address_and_nodes_share_a_list(tmp_path):
     script = Script(directory=tmp_path, baseline=BASELINE)
-    assert "198.19." not in check(script, "n2") + check(script, "n3")
+    for node in ("n2", "n3"):
+        command = add_check(script, node)
+        assert "198.19." not in command
     assert len(script.files) == 1
 
 

@@ -64,7 +64,7 @@ class Cluster:
         process.decider.set_config(CONFIG)
         self._serve(process, self.services)
         process.journal.record_join(process.boot + self.now)
-        self.member(name, "memberJoined")
+        self.report_member(name, "memberJoined")
 
     def add(self, *numbers: int) -> None:
         new = {f"web-{number}": vip(number) for number in numbers}
@@ -90,9 +90,9 @@ class Cluster:
         for process in self.up.values():
             process.journal.record_heard(name, process.boot + self.now)
         self.now += VERDICT_S
-        self.member(name, "memberDead")
+        self.report_member(name, "memberDead")
 
-    def member(self, name: str, event: str) -> None:
+    def report_member(self, name: str, event: str) -> None:
         for other, process in self.up.items():
             if other != name:
                 process.journal.record_member(name, event, "", process.boot + self.now)
@@ -159,5 +159,6 @@ class Cluster:
         runs = tuple(sorted(self.runs.values(), key=lambda run: (run.node, run.started)))
         return Journals(now=self.now, wall=EPOCH + self.now, runs=runs, problems=problems)
 
-    def timeline(self, since: float = 50.0, **how):
+    def collect_timeline(self, since: float = 50.0, **how):
+        """Merge the result of `collect_journals`, which takes 2 s of virtual time."""
         return merge(self.collect_journals(**how), EPOCH + since)

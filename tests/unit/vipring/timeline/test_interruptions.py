@@ -193,7 +193,7 @@ def test_a_reboot_is_no_interruption():
     cluster.kill("n1")
     cluster.now += 2
     cluster.start("n1")
-    assert not cluster.timeline().interruptions
+    assert not cluster.collect_timeline().interruptions
 
 
 class Script:
@@ -207,34 +207,34 @@ class Script:
         times = (process.boot + 100.0 + each for each in (at if isinstance(at, tuple) else (at,)))
         getattr(process.journal, method)(*arguments, *times, **more)
 
-    def deaf(self, node, start, end):
+    def record_deafness(self, node, start, end):
         self.write(node, "record_deafness", at=(start, end))
         self.write(node, "tick", at=end + 1)
 
-    def verdict(self, witness, node, at, back=None):
+    def record_verdict(self, witness, node, at, back=None):
         self.write(witness, "record_member", node, "memberDead", "", at=at)
         if back is not None:
             self.write(witness, "record_member", node, "memberJoined", "", at=back)
 
     def finish_and_read(self):
         self.cluster.now = 128.0
-        return texts(replace(self.cluster.timeline(), unwitnessed=()))
+        return texts(replace(self.cluster.collect_timeline(), unwitnessed=()))
 
 
 def test_a_speaker_that_stalls_on_a_running_node_is_no_pause():
     script = Script(3)
     script.write("n1", "record_stall", "a stall", at=0.0)
-    script.deaf("n1", 0.0, 6.0)
+    script.record_deafness("n1", 0.0, 6.0)
     for witness in ("n2", "n3"):
         script.write(witness, "record_heard", "n1", at=0.0, delays=["kernelAnswers"])
-        script.verdict(witness, "n1", 3.0, back=6.1)
+        script.record_verdict(witness, "n1", 3.0, back=6.1)
     assert script.finish_and_read() == ["n1: stalled (a stall)", "n1: declared dead", "n1: joined the ring"]
 
 
 def test_the_survivor_of_two_is_not_cut_off_although_it_hears_nobody():
     script = Script(2)
-    script.deaf("n1", 0.0, 5.0)
-    script.verdict("n1", "n2", 5.0)
+    script.record_deafness("n1", 0.0, 5.0)
+    script.record_verdict("n1", "n2", 5.0)
     del script.cluster.up["n2"]
     assert script.finish_and_read() == ["n2: declared dead"]
 
@@ -243,18 +243,19 @@ def test_the_survivor_of_two_is_not_cut_off_although_it_hears_nobody():
 def test_of_two_nodes_that_hear_nobody_either_may_have_its_link(back, length):
     script = Script(2)
     for node, other in (("n1", "n2"), ("n2", "n1")):
-        script.deaf(node, 0.0, 5.0)
-        script.verdict(node, other, 5.0, back)
+        script.record_deafness(node, 0.0, 5.0)
+        script.record_verdict(node, other, 5.0, back)
     assert script.finish_and_read() == [
         f"n1, n2: cut off for {length}: their speakers ran, but no other host answered"
     ]
 
 
 def test_a_death_during_the_recovery_keeps_its_lines():
-    cluster = (script := Script(3)).cluster
+    script = Script(3)
+    cluster = script.cluster
     cluster.add(*range(6))
     for node in THREE:
-        script.deaf(node, 2.0, 6.0)
+        script.record_deafness(node, 2.0, 6.0)
     cluster.now = 109.0
     cluster.kill("n1")
     *_, switch, death, move = script.finish_and_read()
@@ -265,5 +266,5 @@ def test_a_death_during_the_recovery_keeps_its_lines():
 def test_a_few_lost_probes_are_no_loss_of_all_links():
     script = Script(3)
     for node in THREE:
-        script.deaf(node, 0.0, 0.3)
+        script.record_deafness(node, 0.0, 0.3)
     assert script.finish_and_read() == []

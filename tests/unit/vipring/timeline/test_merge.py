@@ -55,7 +55,7 @@ def test_a_death_has_its_phases_and_the_time_without_an_owner_whatever_the_clock
     cluster.kill(dead)
     heir = cluster.holder(address)
     cluster.up[heir].wrong_s = -86_400.0
-    timeline = cluster.timeline()
+    timeline = cluster.collect_timeline()
     assert sorted(move.address for move in timeline.moves) == lost
     move = timeline.moves[0]
     assert (move.previous, move.owner, move.cause, move.services) == (
@@ -81,13 +81,13 @@ def test_a_death_has_its_phases_and_the_time_without_an_owner_whatever_the_clock
 def test_a_slow_answer_is_uncertain_until_a_quick_one_comes():
     cluster = Cluster()
     cluster.kill(one_of(cluster)[1])
-    assert cluster.timeline(there_s=0.8).moves[0].at - EPOCH == near(100.56), "right clocks help"
+    assert cluster.collect_timeline(there_s=0.8).moves[0].at - EPOCH == near(100.56), "right clocks help"
     for process in cluster.up.values():
         process.wrong_s = process.boot
-    slow = cluster.timeline(there_s=0.8).moves[0]
+    slow = cluster.collect_timeline(there_s=0.8).moves[0]
     assert 0.3 < abs(slow.at - EPOCH - 100.56) <= slow.uncertainty_s
     cluster.collect_journals()
-    assert cluster.timeline(back_s=0.8).moves[0].at - EPOCH == near(100.56)
+    assert cluster.collect_timeline(back_s=0.8).moves[0].at - EPOCH == near(100.56)
 
 
 def test_witnesses_tell_the_moves_of_speakers_that_were_replaced_or_have_no_journal():
@@ -100,7 +100,7 @@ def test_witnesses_tell_the_moves_of_speakers_that_were_replaced_or_have_no_jour
     third = cluster.holder(address)
     cluster.now += 20
     cluster.start(first)
-    timeline = select(cluster.timeline(old=[third]), "web-0")
+    timeline = select(cluster.collect_timeline(old=[third]), "web-0")
     assert told(timeline) == [
         (first, second, "nodeDead"),
         (second, third, "nodeDead"),
@@ -115,8 +115,10 @@ def test_a_witness_that_hears_nobody_covers_nothing():
     witness = cluster.up["n2"]
     witness.journal.record_deafness(witness.boot + 60.0, witness.boot + 62.0)
     witness.journal.tick(witness.boot + 63.0)
-    assert blind(cluster.timeline(old=["n1"])) == [(near(59.6), near(62.4 + REPEATED_S), "notRunning")]
-    assert blind(cluster.timeline()) == [], "both have their own journal"
+    assert blind(cluster.collect_timeline(old=["n1"])) == [
+        (near(59.6), near(62.4 + REPEATED_S), "notRunning")
+    ]
+    assert blind(cluster.collect_timeline()) == [], "both have their own journal"
 
 
 def test_a_node_that_was_only_elected_is_no_former_owner():
@@ -135,7 +137,7 @@ def test_after_all_speakers_have_restarted_the_past_is_unwitnessed():
     cluster.up.clear()
     for name in cluster.names:
         cluster.start(name)
-    timeline = cluster.timeline()
+    timeline = cluster.collect_timeline()
     assert blind(timeline) == [(near(50.0), near(100.0 + 2 * PROBE_S), "notRunning")], (
         "until the last has started"
     )
@@ -149,7 +151,7 @@ def test_a_reader_keeps_what_a_speaker_told_before_it_died():
     cluster.up.clear()
     cluster.now += 30
     cluster.start("n1")
-    timeline = cluster.timeline(since=0.0)
+    timeline = cluster.collect_timeline(since=0.0)
     assert told(timeline) == [(None, "n1", "assigned"), ("n1", "n1", "speakerJoined")]
     assert timeline.moves[1].ownerless_s is None
     assert blind(timeline)[-1] == (near(102.0), near(132.0), "notRunning")
@@ -165,7 +167,7 @@ def test_an_address_begins_and_ends_with_its_service():
         cluster.delete(0)
         cluster.now += 10
     for old in ([owner], []):
-        timeline = cluster.timeline(old=old)
+        timeline = cluster.collect_timeline(old=old)
         assert told(timeline) == [(None, owner, "assigned"), (owner, None, "released")] * 2
         assert owners(timeline, vip(0)) == [(owner,), (owner,)]
 
@@ -178,7 +180,7 @@ def test_an_address_without_endpoints_has_no_owner_until_they_return():
             process.decider.set_slice(piece("web-0", "n1", ready=ready))
         cluster.decide()
         cluster.now += 30
-    timeline = cluster.timeline()
+    timeline = cluster.collect_timeline()
     assert told(timeline) == [(owner, None, "endpointsChanged"), (owner, owner, "endpointsChanged")]
     assert timeline.moves[1].ownerless_s == near(30.06)
     assert owners(timeline, address) == [(owner,), (), (owner,)]
@@ -194,7 +196,7 @@ def test_maintenance_moves_addresses_without_a_gap():
         cluster.decide()
         heirs.append(cluster.holder(address))
         cluster.now += 10
-    timeline = cluster.timeline()
+    timeline = cluster.collect_timeline()
     assert told(timeline) == [(owner, heirs[0], "maintenance"), (heirs[0], owner, "maintenanceOver")]
     assert [move.ownerless_s for move in timeline.moves] == [0.0, 0.0]
     assert owners(timeline, address) == [(owner,), (heirs[0],), (owner,)]
@@ -209,7 +211,7 @@ def test_a_partition_has_two_owners_until_one_gives_way():
     cluster.up[owner] = cut_off
     cluster.now += 30
     cluster.withdraw(address, other, "otherAnnounces")
-    timeline = cluster.timeline()
+    timeline = cluster.collect_timeline()
     assert told(timeline) == [(owner, other, "nodeDead"), (other, owner, "twoOwners")]
     assert owners(timeline, address) == [(owner,), ("n1", "n2"), (owner,)]
     assert f"{address} had two owners for 30 s, among n1, n2" in [each.text for each in incidents(timeline)]
@@ -225,7 +227,7 @@ def test_a_death_with_many_addresses_reads_as_one_line_and_sessions_are_grouped(
         )
     cluster.up["n2"].wrong_s = 30.0
     console = Console(width=80, record=True, file=io.StringIO())
-    show(console, cluster.timeline(), UTC)
+    show(console, cluster.collect_timeline(), UTC)
     assert console.export_text().splitlines() == [
         "2027-01-15 UTC",
         "08:01:40.500  n1: declared dead",
@@ -256,7 +258,7 @@ def test_a_full_journal_drops_the_oldest_of_one_log_and_says_so():
     assert run.claims.next == 2 + 5000
     assert 102.0 < run.claims.since <= run.claims.entries[0].at
     assert msgspec.json.decode(msgspec.json.encode(journals), type=Journals) == journals
-    timeline = cluster.timeline()
+    timeline = cluster.collect_timeline()
     (gap,) = (gap for gap in timeline.unwitnessed if gap.node == "n1")
     assert (gap.end - EPOCH, gap.reason) == (near(run.claims.since), "dropped")
     assert blind(timeline) == [(near(50.0), near(run.claims.since), "dropped")]
@@ -310,7 +312,7 @@ def test_a_witness_keeps_the_order_and_the_cause_of_frames_that_it_reads_at_once
     if elects_late:
         elect(witness)
         witness.journal.tick(witness.boot + cluster.now + 0.1)
-    assert told(cluster.timeline(old=[owner, heir])) == [(owner, heir, "maintenance")]
+    assert told(cluster.collect_timeline(old=[owner, heir])) == [(owner, heir, "maintenance")]
 
 
 def test_a_dead_member_is_no_longer_doubted():

@@ -66,7 +66,7 @@ def change(cluster, *objects, lasts_s=30.0):
     cluster.now += lasts_s - PROBE_S
 
 
-def sessions(cluster, event, *names):
+def record_sessions(cluster, event, *names):
     for name in names or cluster.up:
         cluster.up[name].journal.record_session(SESSION, event, "", cluster.up[name].boot + cluster.now)
 
@@ -88,7 +88,7 @@ def cluster():
 
 @pytest.fixture
 def routed(cluster):
-    sessions(cluster, "sessionUp")
+    record_sessions(cluster, "sessionUp")
     change(cluster, ROUTED)
     return cluster
 
@@ -97,15 +97,16 @@ def test_a_deleted_advertisement_is_an_outage_before_and_after_the_repair(cluste
     owner = cluster.holder(vip(0))
     lost = f"{WEB} left {owner} for no node: no advertisement applies"
     change(cluster, config(), lasts_s=28)
-    during = cluster.timeline()
+    during = cluster.collect_timeline()
     assert (lines(during), outages(during)) == ([lost], [("noMatchingAdvertisement", 30)])
     change(cluster, LAYER2)
-    for after in (cluster.timeline(), cluster.timeline(old=[owner])):
+    for old in ((), [owner]):
+        after = cluster.collect_timeline(old=old)
         back = f"{WEB} announced again by {owner}: an advertisement applies now; 30 s without an owner"
         assert lines(after) == [lost, back]
         assert [move.cause for move in after.moves] == ["notAdvertised", "advertised"]
         assert [each.owners for each in after.addresses[0].periods] == [(owner,), (), (owner,)]
-    (cut,) = until(cluster.timeline(), during.until - 1).unannounced
+    (cut,) = until(cluster.collect_timeline(), during.until - 1).unannounced
     assert (cut.outage, cut.ended_at) == (True, None)
 
 
@@ -130,7 +131,7 @@ def test_each_kind_of_mistake_is_an_outage_with_its_reason(cluster, healthy, mis
     change(cluster, healthy)
     change(cluster, *mistake)
     change(cluster, healthy, READY, service("web-0", str(vip(0))), *map(node, cluster.names))
-    timeline = cluster.timeline()
+    timeline = cluster.collect_timeline()
     assert outages(timeline) == [(reason, 30)]
     assert lines(timeline)[0].endswith(reason_in_words(reason))
     assert "30 s" in lines(timeline)[-1]
@@ -141,7 +142,7 @@ def test_a_dead_node_with_the_only_pod_is_one_outage_whose_reason_changes(cluste
     cluster.kill("n1")
     cluster.now += 2
     change(cluster, UNREADY, lasts_s=28)
-    assert lines(cluster.timeline()) == [
+    assert lines(cluster.collect_timeline()) == [
         f"{WEB} left n1 for no node: n1 stopped answering, and no node is eligible",
         f"{WEB} announced by no node for 30 s so far: no Pod is ready",
     ]
@@ -152,18 +153,18 @@ def test_an_address_that_never_had_an_advertisement_is_an_outage():
     change(cluster, config())
     cluster.add(0, 1)
     cluster.now += 28
-    assert lines(cluster.timeline()) == [
+    assert lines(cluster.collect_timeline()) == [
         "2 addresses announced by no node for 30 s so far: no advertisement applies"
     ]
     change(cluster, LAYER2)
-    assert lines(select(cluster.timeline(), "web-0")) == [
+    assert lines(select(cluster.collect_timeline(), "web-0")) == [
         f"{WEB} announced by no node for 30 s: no advertisement applies"
     ]
 
 
 def test_an_outage_that_began_before_the_period_has_a_line(cluster):
     change(cluster, config(), lasts_s=598)
-    assert lines(cluster.timeline(since=500)) == [
+    assert lines(cluster.collect_timeline(since=500)) == [
         f"{WEB} announced by no node for 10 min so far: no advertisement applies"
     ]
 
@@ -172,7 +173,7 @@ def test_a_deleted_service_and_a_move_to_bgp_are_no_outage():
     cluster = Cluster(services=2)
     cluster.delete(1)
     change(cluster, ROUTED)
-    timeline = cluster.timeline()
+    timeline = cluster.collect_timeline()
     assert [move.cause for move in timeline.moves] == ["released", "released"]
     assert (lines(timeline), outages(timeline), timeline.unannounced) == ([], [], ())
 
@@ -182,7 +183,7 @@ def test_a_scale_to_zero_and_back_is_no_outage(cluster):
     steps = (TERMINATING, 30), (NO_PODS, 600), (config(), 30), (LAYER2, 30), (UNREADY, 20), (READY, 10)
     for step, lasts_s in steps:
         change(cluster, step, lasts_s=lasts_s)
-        timeline = cluster.timeline()
+        timeline = cluster.collect_timeline()
         assert (lines(timeline), outages(timeline)) == ([], [])
     assert lines(timeline, "move") == [
         f"{WEB} withdrawn from {owner}: the Service has no Pods",
@@ -197,21 +198,21 @@ def test_a_scale_to_zero_and_back_is_no_outage(cluster):
 def test_the_first_pods_are_an_outage_only_if_they_stay_unready():
     cluster = Cluster(services=0)
     change(cluster, service("web-0", str(vip(0))), UNREADY, lasts_s=POD_START_S - 10)
-    assert outages(cluster.timeline()) == []
+    assert outages(cluster.collect_timeline()) == []
     cluster.now += 16
-    assert outages(cluster.timeline()) == [("noReadyEndpoint", POD_START_S + 10)]
+    assert outages(cluster.collect_timeline()) == [("noReadyEndpoint", POD_START_S + 10)]
 
 
 def test_the_unready_replacement_of_a_single_pod_is_an_outage(cluster):
     for pods, lasts_s in ((TERMINATING, 2), (NO_PODS, 2), (UNREADY, 10), (READY, 10)):
         change(cluster, pods, lasts_s=lasts_s)
-    assert outages(cluster.timeline()) == [("noReadyEndpoint", 10)]
+    assert outages(cluster.collect_timeline()) == [("noReadyEndpoint", 10)]
 
 
 def test_an_outage_lasts_while_pods_terminate_and_ends_with_them(cluster):
     for pods in (UNREADY, TERMINATING, NO_PODS):
         change(cluster, pods)
-    assert outages(cluster.timeline()) == [("noReadyEndpoint", 60)]
+    assert outages(cluster.collect_timeline()) == [("noReadyEndpoint", 60)]
 
 
 def test_an_outage_ends_with_the_last_service_of_its_address(cluster):
@@ -221,27 +222,27 @@ def test_an_outage_ends_with_the_last_service_of_its_address(cluster):
     for process in cluster.up.values():
         process.decider.remove_service("default/other")
     change(cluster)
-    timeline = cluster.timeline()
+    timeline = cluster.collect_timeline()
     assert outages(timeline) == [("noMatchingAdvertisement", 60)]
     assert "announced by no node for 60 s: " in lines(timeline)[-1]
 
 
 def test_bgp_addresses_are_out_while_no_node_has_a_session(routed):
-    sessions(routed, "sessionDown", "n1", "n2")
+    record_sessions(routed, "sessionDown", "n1", "n2")
     routed.now += 28
-    assert outages(routed.timeline()) == []
-    sessions(routed, "sessionDown", "n3")
+    assert outages(routed.collect_timeline()) == []
+    record_sessions(routed, "sessionDown", "n3")
     routed.now += 30
-    sessions(routed, "sessionUp", "n2")
-    timeline = select(routed.timeline(), "web-0")
+    record_sessions(routed, "sessionUp", "n2")
+    timeline = select(routed.collect_timeline(), "web-0")
     assert lines(timeline) == [f"{WEB} announced by no node for 30 s: no node has an established BGP session"]
     assert len(timeline.sessions) == 7
 
 
 def test_a_node_without_a_journal_may_have_a_session(routed):
-    sessions(routed, "sessionDown", "n1", "n2")
+    record_sessions(routed, "sessionDown", "n1", "n2")
     routed.now += 30
-    assert outages(routed.timeline(old=["n3"])) == []
+    assert outages(routed.collect_timeline(old=["n3"])) == []
 
 
 def test_speakers_that_cannot_see_each_other_invent_no_outage(routed):
@@ -249,7 +250,7 @@ def test_speakers_that_cannot_see_each_other_invent_no_outage(routed):
     for name, process in routed.up.items():
         process.decider.set_members([name], "memberDead")
     change(routed)
-    assert outages(routed.timeline()) == []
+    assert outages(routed.collect_timeline()) == []
 
 
 def test_a_speaker_with_an_outdated_view_is_outvoted(routed):
@@ -257,7 +258,7 @@ def test_a_speaker_with_an_outdated_view_is_outvoted(routed):
     change(routed, UNREADY)
     change(routed, READY)
     routed.up["n1"] = stale
-    assert outages(routed.timeline()) == [("noReadyEndpoint", 30)]
+    assert outages(routed.collect_timeline()) == [("noReadyEndpoint", 30)]
 
 
 @pytest.mark.parametrize(("away_s", "wanted"), [(10, []), (40, [("noCandidate", 40)])])
@@ -265,10 +266,10 @@ def test_routers_bridge_the_restart_of_the_only_speaker_with_a_route(routed, awa
     assert RESTART_S == peer.RESTART_S
     change(routed, LOCAL)
     del routed.up["n1"]
-    routed.member("n1", "memberLeft")
+    routed.report_member("n1", "memberLeft")
     routed.now += away_s
     routed.start("n1")
-    assert outages(routed.timeline()) == wanted
+    assert outages(routed.collect_timeline()) == wanted
 
 
 def test_an_outage_outlives_its_entries_and_a_restart(cluster):

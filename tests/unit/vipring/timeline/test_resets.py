@@ -37,7 +37,9 @@ class Death:
     def kill(self):
         self.cluster.kill(self.node)
         self.cluster.now += 20
-        self.at = max(each.at - EPOCH for each in self.cluster.timeline().members if each.event == "dead")
+        self.at = max(
+            each.at - EPOCH for each in self.cluster.collect_timeline().members if each.event == "dead"
+        )
 
     def reset(self, speaker, after_s, node=None, unanswered=0, **counts):
         process = self.cluster.up[self.others[speaker]]
@@ -45,9 +47,11 @@ class Death:
         at = process.boot + self.at + after_s
         process.journal.record_resets(name, dict.fromkeys(ResetKind, 0) | counts, at, unanswered)
 
-    def lines(self):
+    def collect_lines(self):
         return [
-            (each.text, each.detail) for each in incidents(self.cluster.timeline()) if each.kind == "resets"
+            (each.text, each.detail)
+            for each in incidents(self.cluster.collect_timeline())
+            if each.kind == "resets"
         ]
 
 
@@ -56,7 +60,7 @@ def death():
     return Death()
 
 
-def bundle(journals, path):
+def write_bundle(journals, path):
     path.write_bytes(gzip.compress(msgspec.json.encode({"journals": journals})))
     return str(path)
 
@@ -67,7 +71,7 @@ def test_the_entries_of_all_speakers_make_one_whatever_their_clocks(death):
     death.reset(1, 0.2, apiServer=5)
     death.reset(1, 12.0, markedPod=20, loadBalancer=7)
     death.reset(2, 0.1)
-    found = death.cluster.timeline()
+    found = death.cluster.collect_timeline()
     (resets,) = found.resets
     assert resets.connections == {"apiServer": 9, "markedPod": 30, "loadBalancer": 7}
     assert (resets.node, resets.speakers) == (death.node, tuple(death.others[:2]))
@@ -75,7 +79,7 @@ def test_the_entries_of_all_speakers_make_one_whatever_their_clocks(death):
         [EPOCH + death.at, EPOCH + death.at + 0.2], abs=0.002
     )
     assert {resets.group} == {each.group for each in found.moves if each.previous == death.node}
-    assert death.lines() == [
+    assert death.collect_lines() == [
         (
             f"{death.node}: 46 connections to it were reset: "
             "9 to its API server, 30 to its marked Pods, 7 through LoadBalancers",
@@ -88,9 +92,9 @@ def test_the_entries_of_all_speakers_make_one_whatever_their_clocks(death):
 def test_clients_that_never_answered_are_among_the_connections(death):
     death.reset(0, 5.0, unanswered=20, loadBalancer=20)
     death.reset(1, 5.1, unanswered=5, loadBalancer=7, throughNode=3)
-    (resets,) = death.cluster.timeline().resets
+    (resets,) = death.cluster.collect_timeline().resets
     assert (resets.connections, resets.unanswered) == ({"loadBalancer": 27, "throughNode": 3}, 25)
-    assert death.lines()[0][0] == (
+    assert death.collect_lines()[0][0] == (
         f"{death.node}: 30 connections to or through it were ended: 27 through LoadBalancers, "
         "3 that it carried for LoadBalancers; 25 of the clients never answered"
     )
@@ -103,7 +107,7 @@ def test_a_return_ends_a_death(death):
     death.cluster.now += 20
     death.kill()
     death.reset(1, 5.0, markedPod=2)
-    found = death.cluster.timeline().resets
+    found = death.cluster.collect_timeline().resets
     assert [each.connections for each in found] == [{"apiServer": 1}, {"markedPod": 2}]
     assert [each.declared_dead_at - EPOCH for each in found] == pytest.approx([first, death.at], abs=0.002)
 
@@ -115,27 +119,29 @@ def test_without_a_verdict_on_record_time_and_node_tell_the_deaths_apart(death):
         death.reset(speaker, after_s, node, apiServer=1)
     first, second, _ = death.others
     one = "1 connection to it was reset: 1 to its API server"
-    assert death.lines() == [
+    assert death.collect_lines() == [
         ("n8: 2 connections to it were reset: 2 to its API server", f"by {first}, {second}"),
         (f"n9: {one}", f"by {first}"),
         (f"n8: {one}", f"by {first}"),
         (f"a dead node: {one}", f"by {first}"),
     ]
-    assert [each.node for each in select(death.cluster.timeline(), "n9").resets] == ["n9"]
+    assert [each.node for each in select(death.cluster.collect_timeline(), "n9").resets] == ["n9"]
 
 
 def test_resets_follow_their_verdict_although_two_clocks_disagree(death):
     death.reset(0, -0.05, apiServer=1)
-    kinds = [each.kind for each in incidents(death.cluster.timeline()) if each.kind in {"member", "resets"}]
+    kinds = [
+        each.kind for each in incidents(death.cluster.collect_timeline()) if each.kind in {"member", "resets"}
+    ]
     assert kinds[-2:] == ["member", "resets"]
-    assert "first reset +0.00 s" in death.lines()[0][1]
+    assert "first reset +0.00 s" in death.collect_lines()[0][1]
 
 
 def test_periods_and_names_narrow_the_entries(death):
     death.reset(0, 5.0, markedPod=1)
-    found = death.cluster.timeline()
+    found = death.cluster.collect_timeline()
     assert [len(until(found, EPOCH + death.at + each).resets) for each in (4, 6)] == [0, 1]
-    assert [len(death.cluster.timeline(death.at + each).resets) for each in (4, 6)] == [1, 0]
+    assert [len(death.cluster.collect_timeline(death.at + each).resets) for each in (4, 6)] == [1, 0]
     assert [len(select(found, name).resets) for name in (death.node, *death.others[:2], "web-1")] == [
         1,
         1,
@@ -146,7 +152,7 @@ def test_periods_and_names_narrow_the_entries(death):
 
 def test_every_target_has_words_and_a_row_in_the_manual(death):
     death.reset(0, 1.0, **dict.fromkeys(ResetKind, 1))
-    ((text, _),) = death.lines()
+    ((text, _),) = death.collect_lines()
     page = (DOCS / "reference/timeline.md").read_text()
     assert [each for each in ResetKind if each in text or f"| `{each}` |" not in page] == []
 
@@ -164,7 +170,8 @@ def test_an_unknown_target_counts_and_a_malformed_word_does_not(death):
 
 def test_the_command_prints_them_from_a_bundle(death, tmp_path):
     death.reset(0, 0.2, apiServer=3)
-    words = ["timeline", "--from", bundle(death.cluster.collect_journals(), tmp_path / "bundle")]
+    path = write_bundle(death.cluster.collect_journals(), tmp_path / "bundle")
+    words = ["timeline", "--from", path]
     assert "3 connections to it were reset" in CliRunner().invoke(app, words).stdout
     (resets,) = json.loads(CliRunner().invoke(app, [*words, "--json"]).stdout)["resets"]
     assert (resets["node"], resets["connections"]) == (death.node, {"apiServer": 3})
@@ -176,7 +183,8 @@ def test_the_command_prints_them_from_a_bundle(death, tmp_path):
 )
 def test_a_release_tells_the_same_moves_from_such_journals(death, tmp_path, release):
     death.reset(0, 0.2, unanswered=2, apiServer=3, throughNode=4)
-    words = ["timeline", "--json", "--from", bundle(death.cluster.collect_journals(), tmp_path / "bundle")]
+    path = write_bundle(death.cluster.collect_journals(), tmp_path / "bundle")
+    words = ["timeline", "--json", "--from", path]
     source = released.sources(release)
     environment = {**os.environ, "PYTHONPATH": str(source)}
     command = [sys.executable, "-P", "-m", "vipring"]

@@ -16,8 +16,8 @@ from vipring.history.incidents import incidents, show
 ADDRESS = vip(0)
 
 
-def waits(cluster, **how):
-    move = cluster.timeline(**how).moves[-1]
+def collect_waits(cluster, **how):
+    move = cluster.collect_timeline(**how).moves[-1]
     return [(each.step, round(each.seconds, 2), each.reasons) for each in move.waits]
 
 
@@ -53,16 +53,16 @@ def test_a_usual_failover_waited_for_nothing():
     cluster = Cluster(services=1)
     die(cluster, VERDICT_S, "noWire")
     cluster.decide()
-    assert waits(cluster) == []
+    assert collect_waits(cluster) == []
 
 
 def test_a_late_verdict_has_the_reasons_of_the_watchers():
     cluster = Cluster(services=1)
     dead = die(cluster, 2.1, "recentSilence", "lateWatcher")
     cluster.decide()
-    assert waits(cluster) == [("detection", 2.1, ("lateWatcher", "recentSilence"))]
+    assert collect_waits(cluster) == [("detection", 2.1, ("lateWatcher", "recentSilence"))]
     console = Console(width=200, record=True, file=io.StringIO())
-    show(console, cluster.timeline())
+    show(console, cluster.collect_timeline())
     assert (
         f"waited 2.10 s until {dead} was declared dead: the speakers that monitor it were short of CPU time;"
         f" {dead} had been silent in the last 10 min, so its timeout was longer"
@@ -76,7 +76,7 @@ def test_the_reasons_of_a_silence_that_ended_do_not_count():
     cluster.now += 1
     die(cluster, 1.2, "noWire")
     cluster.decide()
-    assert waits(cluster) == [("detection", 1.2, ("noWire",))]
+    assert collect_waits(cluster) == [("detection", 1.2, ("noWire",))]
 
 
 @pytest.mark.parametrize(("delays", "why"), [((), "no journal says why"), (("{new}",), "{new}")])
@@ -84,7 +84,7 @@ def test_older_and_newer_speakers_still_give_the_step(delays, why):
     cluster = Cluster(services=1)
     dead = die(cluster, 3.0, *delays)
     cluster.decide()
-    assert incidents(cluster.timeline())[-1].waits == (
+    assert incidents(cluster.collect_timeline())[-1].waits == (
         f"waited 3.00 s until {dead} was declared dead: {why}",
     )
 
@@ -96,8 +96,8 @@ def test_a_suspicion_that_nobody_confirms():
     for process in cluster.up.values():
         process.journal.record_member(dead, "memberSuspect", "", process.boot + cluster.now)
     cluster.now += 4
-    cluster.member(dead, "memberDead")
-    assert waits(cluster) == [("detection", 4.0, ("unconfirmed",))]
+    cluster.report_member(dead, "memberDead")
+    assert collect_waits(cluster) == [("detection", 4.0, ("unconfirmed",))]
 
 
 def test_a_successor_that_stalled():
@@ -107,7 +107,7 @@ def test_a_successor_that_stalled():
         process.journal.record_stall("any words", process.boot + cluster.now + 0.5)
     cluster.now += 2
     cluster.decide()
-    assert waits(cluster) == [("election", 2.0, ("stalled",))]
+    assert collect_waits(cluster) == [("election", 2.0, ("stalled",))]
 
 
 @pytest.mark.parametrize("reason", ["holderAnswers", "strangerAnswers", "linkNotProven"])
@@ -119,7 +119,7 @@ def test_a_claim_that_could_not_announce(reason):
         heir.journal.record_claim_wait(ADDRESS, each)
     cluster.now += 3 - PROBE_S
     cluster.decide()
-    assert waits(cluster) == [("claim", 3.0, (reason,))]
+    assert collect_waits(cluster) == [("claim", 3.0, (reason,))]
 
 
 def test_the_waits_after_a_boot_count_only_while_they_last():
@@ -134,7 +134,7 @@ def test_the_waits_after_a_boot_count_only_while_they_last():
         cluster.now += 1
         tell(cluster, "record_wait", reason)
     cluster.decide()
-    assert waits(cluster) == [("claim", 3 + PROBE_S, ("kubeProxy", "relay"))]
+    assert collect_waits(cluster) == [("claim", 3 + PROBE_S, ("kubeProxy", "relay"))]
 
 
 def test_a_service_without_endpoints_is_no_slow_failover():
@@ -144,8 +144,8 @@ def test_a_service_without_endpoints_is_no_slow_failover():
             process.decider.set_slice(piece("web-0", *nodes))
         cluster.decide()
         cluster.now += 30
-    assert cluster.timeline().moves[-1].ownerless_s > 29
-    assert waits(cluster) == []
+    assert cluster.collect_timeline().moves[-1].ownerless_s > 29
+    assert collect_waits(cluster) == []
 
 
 def test_entries_with_and_without_reasons_are_read_by_both_versions():
