@@ -261,7 +261,8 @@ def test_a_full_pool_names_the_port_that_keeps_a_service_from_sharing() -> None:
 
 def test_all_services_on_an_address_lose_it_with_its_pool() -> None:
     made = allocator(pool("p", "198.18.1.0"))
-    assert take(made, "a", terms=shared(1)) == take(made, "b", terms=shared(2))
+    first = take(made, "a", terms=shared(1))
+    assert take(made, "b", terms=shared(2)) == first
     made.set_pools([], "resources")
     assert (made.address_of("a"), made.address_of("b")) == (None, None)
 

@@ -54,7 +54,8 @@ def test_a_loop_shows_throughout_a_pause_and_ends_with_a_rewrite_that_stays() ->
     contests = WriteConflicts()
     last = fight(contests, 0.5, 200)[-1]
     due, _, _ = contests.record_overwrite("d/web", [VIP], NODES, last + 1)
-    assert contests.record_overwrite("d/web", [VIP], NODES, last + 30)[0] == due == last + 60
+    still_due, _, _ = contests.record_overwrite("d/web", [VIP], NODES, last + 30)
+    assert still_due == due == last + 60
     assert contests.present(due) == {"d/web": list(NODES)}
     for now in (due + 3, due + 3.5):
         assert contests.record_overwrite("d/web", [VIP], NODES, now)[0] == now

@@ -163,7 +163,7 @@ async def test_an_undone_annotation_is_left_in_peace_and_a_hostname_stays(bench:
         named = {"ingress": [{"ip": "198.18.1.0", "hostname": "web.example"}]}
         await bench.admin.patch(f"{path}/status", {"status": {"loadBalancer": named}}, msgspec.Raw)
 
-        async def told() -> bool:
+        async def undo_and_look_for_event() -> bool:
             nonlocal rounds
             if RESERVED not in (await bench.admin.get(path, Service)).metadata.annotations:
                 rounds += 1
@@ -174,7 +174,7 @@ async def test_an_undone_annotation_is_left_in_peace_and_a_hostname_stays(bench:
                 reason == "foreignStatus" and RESERVED in text for _, reason, text in await events(bench)
             )
 
-        await until(told)
+        await until(undo_and_look_for_event)
     stored = await bench.admin.get(path, Service)
     assert rounds <= OF_ANNOTATIONS.pauses_s.count(0) + 1
     assert stored.metadata.annotations == {RESERVED: "theirs"}

@@ -174,7 +174,8 @@ def test_a_standby_reads_only_while_no_watch_shows_renewals(race):
 
 
 def test_an_idle_leader_leads_without_a_gap_and_may_write_one_request_after_it_asks(race):
-    assert all(race.run(TICK_S) == ["a"] for _ in range(200))
+    for _ in range(200):
+        assert race.run(TICK_S) == ["a"]
     while race.writers:
         race.run(TICK_S)
     race.busy = ["a", "b"]
@@ -310,7 +311,8 @@ def run_to_request(candidate):
     """The time of its next request, and the request."""
     now = max(0.0, candidate.next_deadline())
     candidate.handle_timer(now)
-    return now, *candidate.take_outputs()
+    requests = candidate.take_outputs()
+    return now, *requests
 
 
 def lead(candidate):

@@ -230,7 +230,8 @@ def test_each_event_is_posted_once(pools, web, kind, reason, start):
 def test_every_change_of_pools_is_accepted(pools, expected, name):
     cluster = Cluster(resources(A), WEB)
     cluster.core.take_config(resources(*pools))
-    assert (cluster.settle(), cluster.web.metadata.annotations.get(FROM)) == (expected, name)
+    assert cluster.settle() == expected
+    assert cluster.web.metadata.annotations.get(FROM) == name
     assert cluster.core.config_error is None
 
 
@@ -276,7 +277,8 @@ def test_refused_resources_move_no_address_since_speakers_would_not_follow():
     started = Cluster(refusal, WEB)
     running = Cluster(resources(A), WEB, service("x", loadBalancerIP=C0))
     running.core.take_config(refusal)
-    assert (started.ips, running.settle()) == ([], [A0])
+    assert started.ips == []
+    assert running.settle() == [A0]
     for core in (started.core, running.core):
         assert core.config_error == "faulty"
         assert "ConfigMap" not in str([event for _, event in core.reminders()])

@@ -74,12 +74,13 @@ async def test_a_service_learns_that_no_speaker_can_be_created(bench, monkeypatc
     await bench.service("a")
     found = []
 
-    async def warned():
-        found[:], _ = await bench.admin.list("/api/v1/events", Event, field_selector="reason=noSpeaker")
+    async def collect_warnings():
+        events, _ = await bench.admin.list("/api/v1/events", Event, field_selector="reason=noSpeaker")
+        found.extend(events)
         return bool(found)
 
     async with controller(bench):
-        await until(warned)
+        await until(collect_warnings)
     (event,) = found
     assert (event.involvedObject["name"], event.type) == ("a", "Warning")
     assert f"namespace {SYSTEM} pod-security.kubernetes.io/enforce=privileged" in event.message

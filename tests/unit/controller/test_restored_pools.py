@@ -66,20 +66,23 @@ async def test_the_restored_pools_do_not_judge_the_services_from_before_the_rest
             await bench.service(name)
         await says(made, lambda found: len(found.pending) == 2)
 
-        async def pools_are_in():
+        async def request_write_once_pools_are_in():
             found = await status(made)
-            return found.pools[0].capacity > 1 and made._lease.request_write() and not found.waiting_writes
+            if found.pools[0].capacity <= 1:
+                return False
+            may_write = made._lease.request_write()
+            return may_write and not found.waiting_writes
 
         async def services_come_last(client, path, *args, **named):
             if client is not bench.admin:
                 await restored.wait()
                 if path.endswith("/services"):
-                    await until(pools_are_in)
+                    await until(request_write_once_pools_are_in)
                     # Let the reconcile loop run once with the restored pools.
                     before = made._term._last_step
                     made._term._news.set()
                     await says(made, lambda _: made._term._last_step > before)
-                    await until(pools_are_in)
+                    await until(request_write_once_pools_are_in)
             return await list_page(client, path, *args, **named)
 
         monkeypatch.setattr(ApiClient, "list_page", services_come_last)

@@ -48,7 +48,7 @@ def hurried(monkeypatch) -> None:
     monkeypatch.setattr(TIMERS, lease.Timers(lease.RENEW_S, lease.LEASE_S))
 
 
-async def pools(bench: Bench) -> None:
+async def create_pools(bench: Bench) -> None:
     """One for everybody, and one for the team of Namespace default."""
     await apply(bench, install.manifest("crds.yaml").read_text())
     await bench.admin.patch("/api/v1/namespaces/default", {"metadata": {"labels": {"team": "red"}}}, dict)
@@ -189,7 +189,7 @@ async def test_a_class_uses_the_lease_that_the_role_allows(bench, hurried):
 
 async def test_the_pool_of_the_namespace_is_used_and_left_when_it_is_deleted(bench, monkeypatch):
     monkeypatch.setattr("controller.leader.GRACE_S", 0.2)
-    await pools(bench)
+    await create_pools(bench)
     await bench.service("a")
     async with controller(bench) as made:
         for name, ips in (("red", [RED]), ("all", [FIRST]), (None, [])):
@@ -203,7 +203,7 @@ async def test_the_pool_of_the_namespace_is_used_and_left_when_it_is_deleted(ben
 
 
 async def test_without_the_right_to_namespaces_the_other_pools_work(bench):
-    await pools(bench)
+    await create_pools(bench)
     await bench.service("a")
     bench.server.set_faults(Faults(error_code=403, resources=("namespaces",)))
     async with controller(bench) as made:
@@ -221,7 +221,7 @@ async def test_the_annotation_is_written_after_a_conflict_too(bench):
 
 
 async def test_the_source_that_is_not_in_force_is_named(bench):
-    await pools(bench)
+    await create_pools(bench)
     await bench.config("198.18.7.0/31")
     async with controller(bench) as made:
         await says(made, lambda said: said.config.source == "configmap" and said.config.unused)
@@ -239,12 +239,12 @@ async def test_crds_that_come_after_the_start_are_noticed(bench):
     await bench.service("a")
     async with controller(bench) as made:
         await says(made, lambda said: said.ready and not said.api_errors)
-        await pools(bench)
+        await create_pools(bench)
         await says(made, lambda said: len(said.pools) == 2 and not said.pending)
 
 
 async def test_a_request_comes_first_although_its_namespace_is_late_in_a_long_list(bench):
-    await pools(bench)
+    await create_pools(bench)
     for name in (*(f"team-{number}" for number in range(650)), "z"):
         await bench.admin.create(
             "/api/v1/namespaces", {"metadata": {"name": name, "labels": {"team": "red"}}}, dict

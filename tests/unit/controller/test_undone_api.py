@@ -49,12 +49,12 @@ async def wait_for_complaint(bench):
     """The message of the Event `foreignStatus`, once there is one."""
     found = []
 
-    async def posted():
+    async def collect_complaints():
         events, _ = await bench.admin.list("/api/v1/namespaces/default/events", Event)
         found.extend(each.message for each in events if each.reason == "foreignStatus")
         return bool(found)
 
-    await until(posted)
+    await until(collect_complaints)
     return found[0]
 
 
@@ -73,9 +73,9 @@ async def test_an_annotation_that_is_removed_again_and_again_gets_a_pause_and_an
 @pytest.mark.parametrize("stripped", ["status", "annotation"])
 async def test_a_write_that_a_webhook_strips_counts_as_undone(bench, monkeypatch, stripped):
     async def strip(write, service, ingress, annotations):
-        return await (
-            write(service, [], annotations) if stripped == "status" else write(service, ingress, {})
-        )
+        if stripped == "status":
+            return await write(service, [], annotations)
+        return await write(service, ingress, {})
 
     calls = intercept(monkeypatch, strip)
     async with controller(bench):
@@ -87,7 +87,9 @@ async def test_a_write_that_a_webhook_strips_counts_as_undone(bench, monkeypatch
 
 async def test_a_write_that_the_server_confirms_and_then_drops_is_repeated(bench, monkeypatch):
     async def drop_first(write, *what):
-        return patched(*what) if len(calls) == 1 else await write(*what)
+        if len(calls) == 1:
+            return patched(*what)
+        return await write(*what)
 
     monkeypatch.setattr("controller.leader.OVERDUE_S", 0.02)
     calls = intercept(monkeypatch, drop_first)

@@ -134,7 +134,7 @@ async def test_a_healthy_cluster_of_any_size_costs_one_request():
     assert api.requests == 1
 
 
-def posted(unserved, services, fault, *times):
+def take_events_at(unserved, services, fault, *times):
     return [
         (now, each.metadata.name, one.reason)
         for now in times
@@ -146,9 +146,9 @@ async def test_each_service_with_an_address_gets_one_event_when_the_fault_has_la
     fault = await why_no_speaker(Api([pod("a", "ImagePullBackOff")]), "lb", WALL)
     services = [service(ingress=["198.18.1.1"]), service("pending"), service("inner", type="ClusterIP")]
     unserved = Unserved("")
-    assert posted(unserved, services, fault, 0, LASTING_S - 1) == []
+    assert take_events_at(unserved, services, fault, 0, LASTING_S - 1) == []
     assert not unserved.settled
-    assert posted(unserved, services, fault, LASTING_S, 600, LASTING_S + REMIND_S) == [
+    assert take_events_at(unserved, services, fault, LASTING_S, 600, LASTING_S + REMIND_S) == [
         (LASTING_S, "web", "noSpeaker"),
         (LASTING_S + REMIND_S, "web", "noSpeaker"),
     ]
@@ -180,7 +180,7 @@ def test_a_class_whose_load_balancer_has_served_another_service_is_not_mentioned
         service(loadBalancerClass="slow"),
         service("old", ingress=["192.0.2.1"], loadBalancerClass="slow"),
     ]
-    assert posted(Unserved(""), services, None, 0, LASTING_S, 600) == []
+    assert take_events_at(Unserved(""), services, None, 0, LASTING_S, 600) == []
 
 
 async def test_a_fault_that_comes_and_goes_gets_one_event_and_the_next_fault_its_own():
@@ -188,6 +188,7 @@ async def test_a_fault_that_comes_and_goes_gets_one_event_and_the_next_fault_its
     image = await why_no_speaker(Api([pod("a", "ErrImagePull")]), "lb", WALL)
     services = [service(ingress=["198.18.1.1"])]
     unserved = Unserved("")
-    assert posted(unserved, services, crash, 0, 60) == [(60, "web", "noSpeaker")]
-    assert posted(unserved, services, None, 120) + posted(unserved, services, crash, 180, 240) == []
-    assert posted(unserved, services, image, 300, 360) == [(360, "web", "noSpeaker")]
+    assert take_events_at(unserved, services, crash, 0, 60) == [(60, "web", "noSpeaker")]
+    assert take_events_at(unserved, services, None, 120) == []
+    assert take_events_at(unserved, services, crash, 180, 240) == []
+    assert take_events_at(unserved, services, image, 300, 360) == [(360, "web", "noSpeaker")]

@@ -42,7 +42,8 @@ def test_a_failing_key_waits_longer_each_time_and_holds_up_no_other(queue: WorkQ
         delay = queue.record_failure("bad", now, everything=False)
         ceilings.append(delay)
         assert queue.next_deadline() == pytest.approx(now + delay)
-        assert queue.take(now + delay * 0.99) is None or delay == 0
+        early = queue.take(now + delay * 0.99)
+        assert early is None or delay == 0
         queue.add("good")
         assert queue.take(now) == "good"
         queue.record_success("good")
@@ -96,7 +97,8 @@ def test_a_key_that_met_a_dead_server_goes_behind_the_others(queue: WorkQueue) -
 def test_a_key_for_later_waits_and_one_that_is_due_earlier_stays_so(queue: WorkQueue) -> None:
     queue.add_later("a", 60.0)
     queue.add_later("a", 90.0)
-    assert (queue.take(59.0), queue.next_deadline(), len(queue)) == (None, 60.0, 1)
+    assert queue.take(59.0) is None
+    assert (queue.next_deadline(), len(queue)) == (60.0, 1)
     assert queue.take(60.0) == "a"
     queue.add_later("a", 120.0)
     queue.record_success("a")

@@ -352,7 +352,8 @@ def test_another_node_serves_a_prefix_unless_it_has_lost_all_of_it(prefix, serve
 def test_under_v09_a_node_that_only_an_endpoint_names_gives_up_a_lost_segment():
     made = election(Order.V09, service(("x", READY)), members=None)
     assert made.owner(VIP) == "x"
-    assert (made.set_lost("x", {ip_network(VIP)}), made.owner(VIP)) == ({VIP}, None)
+    assert made.set_lost("x", {ip_network(VIP)}) == {VIP}
+    assert made.owner(VIP) is None
 
 
 def test_two_rules_differ_in_the_nodes_that_only_one_allows():

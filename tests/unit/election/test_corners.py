@@ -41,13 +41,15 @@ def test_only_ready_endpoints_make_a_node_the_only_one(ready, unready, only):
 @pytest.mark.parametrize("node", NODES)
 def test_each_of_several_new_members_competes(node):
     election = elected(local(ready=[node]), members=())
-    assert (election.set_members(NODES), election.owner(VIP)) == ({VIP}, node)
+    assert election.set_members(NODES) == {VIP}
+    assert election.owner(VIP) == node
 
 
 def test_a_dead_node_wins_nothing_when_its_link_returns():
     election = elected(local(ready=["n1"]), members=NODES[1:])
     election.set_lost("n1", {SEGMENT})
-    assert (election.set_lost("n1", set()), election.owner(VIP)) == (set(), None)
+    assert election.set_lost("n1", set()) == set()
+    assert election.owner(VIP) is None
 
 
 def test_a_change_of_endpoints_elects_no_node_without_one():
@@ -96,7 +98,8 @@ def test_a_node_that_loses_ipv4_in_an_older_ring_wins_nothing_by_regaining_ipv6(
     election = elected(replace(local(ready=["n1"]), addresses=(six,)))
     election.set_dialect(Order.CURRENT, serving_alike=False, by_segment=False)
     election.set_lost("n1", {ip_network("::/0")})
-    assert (election.set_lost("n1", {SEGMENT}), election.owner(six)) == (set(), None)
+    assert election.set_lost("n1", {SEGMENT}) == set()
+    assert election.owner(six) is None
 
 
 def test_a_node_with_pods_of_only_one_service_gets_no_share_of_their_address():

@@ -24,7 +24,7 @@ class Table:
             self.context, self.queue, Awareness(8), name="me", advertise=at(1), meta=b"", now=START
         )
         self.ring = ring
-        self.first_gossip = self.gossip()
+        self.first_gossip = self.take_gossip()
         ring.on_met = lambda *_: self.calls.append("met")
         ring.on_change = lambda *_: self.calls.append("change")
         ring.on_return = lambda *_: self.calls.append("verify")
@@ -32,7 +32,7 @@ class Table:
         ring.assume([state("b", 10), state("me", 1), state("c", 11), state("d", 12)], START)
         for message in history:
             self.apply(message)
-        self.gossip()
+        self.take_gossip()
 
     def apply(self, message):
         """Apply a message a second later. Return the names of the callbacks and outputs."""
@@ -51,5 +51,5 @@ class Table:
                 self.ring.forget_dead(self.now)
         return " ".join(self.calls + [type(each).__name__ for each in self.context.outputs])
 
-    def gossip(self):
+    def take_gossip(self):
         return self.queue.take(1400, 1)

@@ -95,7 +95,8 @@ def test_our_address_has_one_form_and_those_of_others_stay_as_they_came() -> Non
 
 def test_every_question_of_ours_tells_where_we_are_reached() -> None:
     bench = Bench(members="bcdef")
-    outputs = [*bench.wait(2.5), *bench.hear(IndirectPing(7, address(60), 999, "far"))]
+    outputs = bench.wait(2.5)
+    outputs += bench.hear(IndirectPing(7, address(60), 999, "far"))
     asked = [m for _, m in bench.messages(outputs) if isinstance(m, (Ping, IndirectPing))]
     for opened in of(OpenStream, outputs):
         message = StreamReader(bench.config, None).feed(opened.data)

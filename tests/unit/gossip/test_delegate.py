@@ -143,7 +143,8 @@ def test_messages_and_state_of_others_are_told_and_answered_at_once() -> None:
     assert stream is not None
     table = encode_push_pull([state("b", 10)], join=True, user_state=b"\x02theirs")
     bench.node.receive_stream(stream, compress(table), now=bench.now)
-    outputs = [*bench.node.take_outputs(), *bench.wait(0.5)]
+    outputs = bench.node.take_outputs()
+    outputs += bench.wait(0.5)
     assert of(RemoteState, outputs) == [RemoteState(SOURCE, b"\x02theirs", join=True)]
     (reply,) = of(WriteStream, outputs)
     answer = StreamReader(SwimConfig.lan(), None).feed(reply.data)

@@ -14,8 +14,14 @@ from gossip.fastlane.timeouts import _LONGEST, _MEMBERS_MAX, _MEMORY_S, _PUNCTUA
 from gossip.fastlane.watch import Watch
 from tests.unit.gossip.lane_bench import FAST, PACE_S
 
+
+def send_echo(watch, now):
+    watch.record_heartbeat(now, signed=False)
+    watch.echoes.send(b"nonce", now)
+
+
 STEPS = {
-    "echo": lambda watch, now: (watch.record_heartbeat(now, signed=False), watch.echoes.send(b"nonce", now)),
+    "echo": send_echo,
     "ping": lambda watch, now: watch.record_heartbeat(now, signed=True),
     "reply": lambda watch, _: watch.record_echo(b"nonce"),
     "ack": Watch.record_answer,

@@ -32,7 +32,11 @@ def ranking(ring):
 def kill(ring, count=1, until=MemberDead):
     ring.down = set(ring.before[:count])
     ring.wire = WireAnswer.SILENT
-    return next(log for _ in range(20) if (log := ring.step()).of(until))
+    for _ in range(20):
+        log = ring.step()
+        if log.of(until):
+            return log
+    raise AssertionError(f"no {until.__name__} within 20 steps")
 
 
 def recipients(log, name):
@@ -118,7 +122,8 @@ def test_only_news_is_forwarded_and_a_dead_partner_gets_it_at_once():
         return ring.tell(sender, Dead(1, name, author, fast=True)).names(Dead)
 
     ring.revive(refuter)
-    assert declare("me") == declare("stranger") == declare(refuter) == []
+    for name in ("me", "stranger", refuter):
+        assert declare(name) == []
     assert declare(other)
     assert declare(partner) == [partner]
     ring.revive(plain, meta=b"")

@@ -17,7 +17,7 @@ def declare(ring, *names):
     ring.tell(ring.after[0], *(Dead(2, name, "me", fast=True) for name in names))
 
 
-def pinged_dead(ring, periods=1.1):
+def run_and_list_pinged_dead(ring, periods=1.1):
     pings = ring.run(periods * PERIOD).of(Ping)
     members = ring.node.members()
     return [each.node for each in pings if not (each.node in members and members[each.node].state.present)]
@@ -30,7 +30,7 @@ def test_each_dead_member_is_pinged_in_its_own_period_until_it_is_given_up():
     ring.run(PERIOD / 2)
     declare(ring, second)
     ring.revive(ring.after[0])
-    assert [pinged_dead(ring, 0.51) for _ in range(4)] == [[first], [second]] * 2
+    assert [run_and_list_pinged_dead(ring, 0.51) for _ in range(4)] == [[first], [second]] * 2
     ring.now += _SELDOM_FOR_S
     ring.step()
     assert not ring.node.sizes()["members asked after"]
@@ -50,7 +50,7 @@ def test_a_distant_dead_member_is_pinged_only_if_it_was_monitored(monitored):
     ring.down = {name}
     ring.tell(ring.after[0], Suspect(1, name, ring.after[0], fast=monitored))
     declare(ring, name)
-    assert pinged_dead(ring) == [name] * monitored
+    assert run_and_list_pinged_dead(ring) == [name] * monitored
 
 
 @pytest.mark.parametrize("ours", [0, 1])
@@ -60,7 +60,7 @@ def test_other_programs_share_the_pings_only_if_no_other_member_runs_vipring(our
         ring.revive(name, meta=b"")
     far, near, now_near = (ring.before[place] for place in (WATCHERS + 1, 0, WATCHERS))
     declare(ring, far, near, now_near)
-    assert pinged_dead(ring) == [far] * ours + [near, now_near]
+    assert run_and_list_pinged_dead(ring) == [far] * ours + [near, now_near]
 
 
 def test_only_the_latest_dead_are_pinged_until_a_live_member_has_their_address():
@@ -71,6 +71,6 @@ def test_only_the_latest_dead_are_pinged_until_a_live_member_has_their_address()
         ring.hear(alive(name, 77))
     for name in names:
         declare(ring, name)
-    assert pinged_dead(ring) == names[1:]
+    assert run_and_list_pinged_dead(ring) == names[1:]
     ring.hear(alive("new", 77, meta=META))
-    assert not pinged_dead(ring)
+    assert not run_and_list_pinged_dead(ring)

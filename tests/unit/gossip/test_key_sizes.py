@@ -133,7 +133,8 @@ def test_only_a_plain_member_is_sent_the_foreign_key_unasked() -> None:
 
 def test_an_earlier_release_understands_us_although_metallb_told_of_it() -> None:
     member = Bench(keyring=ALL, meta=OURS)
-    told = hear(member, HASHED, alive("b", 60, meta=OURS), source=OTHER) + member.wait(0.3)
+    told = hear(member, HASHED, alive("b", 60, meta=OURS), source=OTHER)
+    told += member.wait(0.3)
     to = Endpoint("198.18.0.60", PORT)
     assert read(told, LONG, to)
     assert read(told, HASHED, to) == []
@@ -150,7 +151,8 @@ def test_peers_are_bounded_and_one_key_needs_no_memory() -> None:
     assert (len(keys), keys.last(OTHER)) == (8, SHORT)
     alone = PeerKeys(Keyring([LONG]), most=8)
     alone.record_key(OTHER, LONG)
-    assert (len(alone), alone.take_keys_for(OTHER, ping=True)) == (0, (LONG,))
+    assert len(alone) == 0
+    assert alone.take_keys_for(OTHER, ping=True) == (LONG,)
 
 
 def opened(output: OpenStream, key: bytes) -> bool:
@@ -274,7 +276,7 @@ async def test_members_of_the_first_release_are_sent_nothing_that_they_cannot_op
     config = replace(FAST, probe_interval_s=0.5, probe_timeout_s=0.2, fast_lane=FastLaneConfig())
     async with AsyncExitStack() as stack:
 
-        async def member(name: str, number: int, keyring: Keyring) -> Ring:
+        async def start_member(name: str, number: int, keyring: Keyring) -> Ring:
             made = Ring(
                 name=name,
                 bind=(f"127.0.3.{number}", 0),
@@ -285,13 +287,15 @@ async def test_members_of_the_first_release_are_sent_nothing_that_they_cannot_op
             )
             return await stack.enter_async_context(made)
 
-        released = [await member(f"released{number}", 10 + number, Keyring([key])) for number in range(4)]
+        released = [
+            await start_member(f"released{number}", 10 + number, Keyring([key])) for number in range(4)
+        ]
         for one in released[1:]:
             await one.join([released[0].endpoint])
         names = [f"released{number}" for number in range(4)]
         for one in released:
             await knows(one, *names)
-        today = await member("today", 20, ALL)
+        today = await start_member("today", 20, ALL)
         assert (await today.join([released[1].endpoint])).contacted
         for one in (*released, today):
             await knows(one, *names, "today")

@@ -88,7 +88,8 @@ def test_who_is_late_needs_more_patience_for_a_while() -> None:
     lateness = Lateness(PACE_S)
     assert not lateness.tick(0.03)
     assert lateness.factor == 1
-    assert all(lateness.tick(0.04) for _ in range(10))
+    for _ in range(10):
+        assert lateness.tick(0.04)
     assert lateness.factor == 4
     for _ in range(10):
         assert not lateness.tick(0.0)
@@ -299,21 +300,23 @@ def test_a_doubt_dates_the_silence_only_of_a_member_that_was_watched_before() ->
 
 
 def test_a_doubt_says_what_delays_the_verdict() -> None:
-    def delays(made: Bench, silent: set[str], wire: WireAnswer | None = WireAnswer.SILENT) -> set[str]:
+    def run_and_list_delays(
+        made: Bench, silent: set[str], wire: WireAnswer | None = WireAnswer.SILENT
+    ) -> set[str]:
         return {
             code for each in of(MemberDoubtful, live(made, 1.5, silent, wire=wire)) for code in each.delays
         }
 
     usual, stalled, late = (bench("a", "b") for _ in range(3))
-    assert delays(usual, {"a"}) == set()
-    assert delays(bench("a", "b"), {"a"}, None) == {"noWire"}
-    assert delays(bench("a", "b"), {"a", "b"}, None) == {"noWire", "watcherCutOff"}
+    assert run_and_list_delays(usual, {"a"}) == set()
+    assert run_and_list_delays(bench("a", "b"), {"a"}, None) == {"noWire"}
+    assert run_and_list_delays(bench("a", "b"), {"a", "b"}, None) == {"noWire", "watcherCutOff"}
     live(stalled, 0.8, {"a"})
     live(stalled, 1.0, set())
-    assert delays(stalled, {"a"}) == {"recentSilence"}
+    assert run_and_list_delays(stalled, {"a"}) == {"recentSilence"}
     live(late, 0.5, set())
     late.now += 0.3
-    assert delays(late, {"a"}) == {"lateWatcher"}
+    assert run_and_list_delays(late, {"a"}) == {"lateWatcher"}
 
 
 def test_late_ticks_count_no_misses() -> None:
@@ -567,16 +570,8 @@ def test_many_are_told_in_batches_and_again() -> None:
     assert told(first) == 64
     made.now += 0.006
     made.node.handle_timer(made.now)
-    assert (
-        len(
-            {
-                to
-                for to, message in made.messages(first + made.node.take_outputs())
-                if isinstance(message, Alive)
-            }
-        )
-        == 100
-    )
+    second = made.node.take_outputs()
+    assert len({to for to, message in made.messages(first + second) if isinstance(message, Alive)}) == 100
     later = made.wait(0.15)
     assert told(later) >= 100
 

@@ -52,7 +52,7 @@ def test_a_message_about_another_member(history, message, word, told, gossiped, 
     assert table.apply(message) == told
     member = table.ring.members["b"]
     assert (member.state.word, member.incarnation) == (word, message.incarnation)
-    assert table.gossip() == [encode(message)] * gossiped
+    assert table.take_gossip() == [encode(message)] * gossiped
     assert list(table.ring.sizes().values()) == [4, 0, 0, suspicions]
     assert len(table.context.timers) == suspicions
     assert (counters.deaths, counters.suspicions) == ("Dead" in told, "Suspect" in told)
@@ -185,7 +185,7 @@ def test_a_suspicion_does_not_expire_early_or_for_anybody_else():
     table = Table(SUSPECTED)
     for name in ("b", "c", "stranger"):
         table.ring.suspicion_expired(name, table.now)
-    assert not table.gossip()
+    assert not table.take_gossip()
 
 
 def test_a_node_that_has_left_still_learns_of_others():
@@ -199,7 +199,7 @@ def test_a_leave_is_reported_once_and_only_after_it_was_gossiped():
     for _ in range(2):
         table.ring.leave(table.now)
         assert not table.context.outputs + table.calls
-    assert table.gossip() == [encode(Dead(1, "me", "me"))]
+    assert table.take_gossip() == [encode(Dead(1, "me", "me"))]
     for name in "cd":
         table.apply(Dead(1, name, name))
     table.ring.leave(table.now)
@@ -223,7 +223,7 @@ def test_metadata_that_is_advertised_already_costs_no_incarnation_and_no_wait(wi
     meta = bytes(META_MAX_SIZE)
     assert table.first_gossip == [encode(alive("me", 1))]
     table.ring.set_meta(meta, START)
-    assert table.gossip() == [encode(alive("me", 1, 2, meta))]
+    assert table.take_gossip() == [encode(alive("me", 1, 2, meta))]
     if withdrawn:
         table.ring.set_meta(b"other", START)
         table.ring.set_meta(meta, START)
@@ -231,7 +231,7 @@ def test_metadata_that_is_advertised_already_costs_no_incarnation_and_no_wait(wi
     table.ring.leave(START + 60)
     table.ring.come_back(START + 60)
     table.ring.set_meta(b"new", START + 60)
-    assert table.gossip() == [encode(alive("me", 1, 4, b"new"))]
+    assert table.take_gossip() == [encode(alive("me", 1, 4, b"new"))]
 
 
 def test_only_the_latest_expired_members_are_remembered_and_this_node_never_expires():

@@ -19,7 +19,7 @@ CONFIG = FastLaneConfig()
 RETRY = QUICK_RETRY_S / PACE_S
 
 
-def power_cut(ring):
+def cut_power(ring):
     """Cut the third monitored member's power. Return its name when its first heartbeat is unanswered."""
     name = ring.before[:WATCHERS][-1]
     ring.down = {name}
@@ -34,8 +34,12 @@ def accuse(ring, name):
     return ring.tell(ring.after[0], Suspect(1, name, ring.after[0], fast=True))
 
 
-def misses_until_suspected(ring):
-    return next(misses for misses in range(1, 50) if ring.run(1).of(MemberSuspect))
+def run_until_suspected(ring):
+    """Return the number of missed heartbeats that it took."""
+    for misses in range(1, 50):
+        if ring.run(1).of(MemberSuspect):
+            return misses
+    raise AssertionError("nobody was suspected")
 
 
 def resting():
@@ -95,7 +99,7 @@ def test_the_monitored_members_follow_leaves_and_returns():
 
 def test_the_first_two_misses_alert_the_other_monitors_and_check_further_members():
     ring = MonitorBench()
-    name = power_cut(ring)
+    name = cut_power(ring)
     for misses in (1, 2, 3):
         log = ring.run(1)
         early = misses <= 2
@@ -129,7 +133,7 @@ def test_a_node_that_is_cut_off_monitors_a_bounded_number_of_members():
 @pytest.mark.parametrize("wire", [WireAnswer.SILENT, WireAnswer.NO_WIRE])
 def test_a_node_without_a_link_holds_back_and_probes_for_a_limited_time(wire):
     ring = MonitorBench(1)
-    name = power_cut(ring)
+    name = cut_power(ring)
     ring.wire = None
     log = ring.run(1.4)
     ring.feed_wire_answer(name, wire, proven=False)
@@ -158,7 +162,7 @@ def test_the_last_other_member_is_accused_without_a_proven_link_only_if_none_has
 def test_a_late_ack_gives_a_member_that_has_left_no_vote():
     ring = MonitorBench(2, echoes=False)
     leaver = ring.before[0]
-    power_cut(ring)
+    cut_power(ring)
     ring.run(CONFIG.misses - 2)
     ring.hung = {leaver}
     acks = [Ack(each.seq) for each in ring.run(1).of(Ping) if each.node == leaver]
@@ -168,7 +172,7 @@ def test_a_late_ack_gives_a_member_that_has_left_no_vote():
 
 def test_a_tcp_ping_goes_out_halfway_and_its_slow_answer_restarts_the_count():
     ring = MonitorBench()
-    power_cut(ring)
+    cut_power(ring)
     ring.wire = None
     assert not ring.run(CONFIG.misses_without_wire // 2 - 1).of(OpenStream)
     (opened,) = ring.run(1).of(OpenStream)
@@ -178,7 +182,7 @@ def test_a_tcp_ping_goes_out_halfway_and_its_slow_answer_restarts_the_count():
     assert ring.node.counters.vetoes == 1
     ring.feed_wire_answer(ping.node, WireAnswer.ANSWERED)
     assert ring.node.counters.vetoes == 1, "nothing is left to cancel"
-    assert misses_until_suspected(ring) == CONFIG.misses_without_wire
+    assert run_until_suspected(ring) == CONFIG.misses_without_wire
 
 
 def test_an_accused_member_is_monitored_until_any_probe_reaches_it():
@@ -199,7 +203,8 @@ def test_an_accused_member_is_monitored_until_any_probe_reaches_it():
 
 def test_a_doubt_dates_the_silence_from_the_last_ping_of_the_member():
     ring = MonitorBench(3)
-    ring.ping_from(power_cut(ring))
+    name = cut_power(ring)
+    ring.ping_from(name)
     pinged_at = ring.now
     assert [each.heard_at for each in ring.run(1.4).of(MemberDoubtful)] == [pinged_at]
 
@@ -208,39 +213,40 @@ def test_a_closed_port_counts_only_against_its_member():
     misses = []
     for refusing in (2, 1):
         ring = MonitorBench()
-        power_cut(ring)
+        cut_power(ring)
         ring.node.receive_echo(at(ring.numbers[ring.before[refusing]]).host, None)
-        misses.append(misses_until_suspected(ring))
+        misses.append(run_until_suspected(ring))
     assert misses == [CONFIG.misses - 1, CONFIG.misses]
 
 
 def test_a_member_that_has_recovered_gets_twice_as_long():
     ring = MonitorBench()
-    power_cut(ring)
+    cut_power(ring)
     ring.run(2)
     ring.down = set()
     ring.run(10)
-    power_cut(ring)
-    assert misses_until_suspected(ring) == 2 * 3
+    cut_power(ring)
+    assert run_until_suspected(ring) == 2 * 3
 
 
 @pytest.mark.parametrize(("age", "counts"), [(-0.3, True), (0.7, False)])
 def test_another_monitors_accusation_expires(age, counts):
     ring = MonitorBench()
-    name = power_cut(ring)
+    name = cut_power(ring)
     ring.wire = None
     ring.run(CONFIG.misses_without_wire - _ACCUSATION_INTERVALS - age)
     accuse(ring, name)
     assert bool(ring.run(_ACCUSATION_INTERVALS + 2).of(MemberDead)) == counts
-    assert all(not each.delays for each in ring.run(1).of(MemberDoubtful))
+    log = ring.run(1)
+    assert all(not each.delays for each in log.of(MemberDoubtful))
     assert bool(accuse(ring, name).of(MemberDead)) != counts
     assert ring.node.counters.verdicts == 1
 
 
 def test_an_accused_member_is_told_so_even_after_its_refutation():
     ring = MonitorBench()
-    name = power_cut(ring)
-    misses_until_suspected(ring)
+    name = cut_power(ring)
+    run_until_suspected(ring)
     ring.revive(name)
     assert (name, Suspect(2, name, "me")) in ring.run(1)
 
@@ -324,7 +330,7 @@ def test_an_alert_counts_towards_a_stall_only_if_the_node_sends_every_heartbeat(
     ring.run(0.13)
     ring.alert(ring.before[1])
     assert ring.run(1).names(SendEcho) == sorted([ring.before[0], ring.before[2]])
-    assert misses_until_suspected(ring) == CONFIG.misses + CONFIG.paces(_STALL_S) - (not rests)
+    assert run_until_suspected(ring) == CONFIG.misses + CONFIG.paces(_STALL_S) - (not rests)
 
 
 def test_a_silence_during_a_rest_dates_from_the_other_monitors_heartbeat():
@@ -336,8 +342,8 @@ def test_a_silence_during_a_rest_dates_from_the_other_monitors_heartbeat():
     ring.run(2.5)
     ring.down = set()
     ring.run(10)
-    power_cut(ring)
-    assert misses_until_suspected(ring) == 2 * 4
+    cut_power(ring)
+    assert run_until_suspected(ring) == 2 * 4
 
 
 @pytest.mark.parametrize("early", [False, True])
@@ -345,11 +351,12 @@ def test_skipped_heartbeats_count_as_missed_once_another_monitor_accuses(early):
     ring = resting()
     ring.run(1.5)
     ring.ping_from(ring.after[0])
-    name = power_cut(ring)
+    name = cut_power(ring)
     if early:
         accuse(ring, name)
     assert bool(ring.run(CONFIG.misses - 2).of(MemberDead)) == early
-    assert early or accuse(ring, name).of(MemberDead)
+    if not early:
+        assert accuse(ring, name).of(MemberDead)
 
 
 @pytest.mark.parametrize("late", [False, True])
@@ -390,19 +397,22 @@ def test_quick_accuses_at_the_arp_result_unless_the_node_is_isolated(others, cut
 
 def test_quick_retries_end_with_an_answer():
     ring = MonitorBench(quick=True)
-    power_cut(ring)
+    cut_power(ring)
     ring.step()
     ring.down = set()
-    assert all(ring.step() for _ in range(3))
+    for _ in range(3):
+        assert ring.step()
 
 
 def test_quick_retries_are_bounded_and_cost_a_healthy_ring_no_wake_up():
     ring = MonitorBench(quick=True)
-    assert all(ring.step() for _ in range(3))
-    name = power_cut(ring)
+    for _ in range(3):
+        assert ring.step()
+    name = cut_power(ring)
     ring.wire = None
     assert ring.run(4).names(SendEcho).count(name) == 4 + _MOST
-    assert all(ring.step() for _ in range(3))
+    for _ in range(3):
+        assert ring.step()
 
 
 def test_an_accusation_of_an_old_incarnation_or_another_program_starts_no_monitoring():

@@ -147,13 +147,10 @@ def test_no_packet_exceeds_the_limit(keyring: Keyring | None) -> None:
     bench = Bench(keyring=keyring)
     for number in range(10, 200):
         bench.hear(alive(f"a-rather-long-name-of-a-node-{number}", number, meta=b"m" * 100))
-    sizes = [len(output.data) for output in of_datagrams(bench)]
+    outputs = bench.wait(3.0)
+    sizes = [len(output.data) for output in of(SendDatagram, outputs)]
     assert max(sizes) <= 1405
     assert max(sizes) > 1200
-
-
-def of_datagrams(bench: Bench) -> list[SendDatagram]:
-    return of(SendDatagram, bench.wait(3.0))
 
 
 def test_a_plain_ring_recognises_encrypted_packets() -> None:

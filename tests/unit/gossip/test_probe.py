@@ -368,7 +368,8 @@ def test_each_missing_nack_counts_against_our_own_health():
 @pytest.mark.parametrize(("stall_s", "next_s"), [(0.1, 0.5), (5.2, 5.7)])
 def test_probes_keep_their_period_after_a_delay_and_do_not_catch_up_after_a_stall(stall_s, next_s):
     bench = Bench(SwimConfig(probe_interval_s=0.5, probe_timeout_s=0.2), members="bc")
-    bench.hear(Ack(bench.wait_until_sent(Ping, within=0.5)[1].seq))
+    _, ping = bench.wait_until_sent(Ping, within=0.5)
+    bench.hear(Ack(ping.seq))
     due = bench.now + 0.5
     bench.now = due + stall_s
     bench.wait_answered(0)
@@ -406,7 +407,10 @@ def test_a_relayed_ping_leaves_nothing_behind(answered):
     before = bench.node.sizes()
     ((_, ping),) = bench.messages(bench.hear(IndirectPing(77, address(60), 999, "far", nack=True)))
     assert not bench.wait(0.4)
-    assert bench.hear(Ack(ping.seq)) if answered else bench.wait(0.2)
+    if answered:
+        assert bench.hear(Ack(ping.seq))
+    else:
+        assert bench.wait(0.2)
     assert bench.node.sizes() == before
 
 

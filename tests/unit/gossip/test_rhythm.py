@@ -116,7 +116,9 @@ def test_a_rest_ends_at_the_next_heartbeat(woken_at, skipped):
     assert not rhythm.skipped
     due = rhythm.begin(5.0)
     assert 5.0 <= due < 5.0 + PACE_S
-    assert rhythm.rest(2) == rhythm.rest(2) == pytest.approx(due + 2 * PACE_S)
+    rests_until = rhythm.rest(2)
+    assert rhythm.rest(2) == rests_until
+    assert rests_until == pytest.approx(due + 2 * PACE_S)
     assert rhythm.wake(due + woken_at * PACE_S) == pytest.approx(due + skipped * PACE_S)
     assert rhythm.skipped == skipped
 

@@ -34,7 +34,7 @@ def anyio_backend() -> str:
     return "asyncio"
 
 
-async def event(of: Ring, kind: type[T], wanted: Callable[[T], bool] = lambda _: True) -> T:
+async def receive_event(of: Ring, kind: type[T], wanted: Callable[[T], bool] = lambda _: True) -> T:
     """The next event of a kind; fails when the patience is over."""
     with anyio.fail_after(PATIENCE_S):
         async for happened in of.events:
@@ -56,14 +56,14 @@ async def test_three_join_one_crashes_one_leaves() -> None:
             assert a.members()["c"].meta == b"c"
             assert a.members()["c"].endpoint == c.endpoint
         for member in (a, b):
-            await event(member, MemberDead, lambda dead: dead.view.name == "c")
+            await receive_event(member, MemberDead, lambda dead: dead.view.name == "c")
         await b.leave(timeout_s=PATIENCE_S)
-        left = await event(a, MemberLeft)
+        left = await receive_event(a, MemberLeft)
         assert (left.view.name, left.view.state) == ("b", MemberState.LEFT)
         await b.come_back()
-        await event(a, MemberJoined, lambda joined: joined.view.name == "b")
+        await receive_event(a, MemberJoined, lambda joined: joined.view.name == "b")
         await b.leave(timeout_s=PATIENCE_S)
-        await event(a, MemberLeft)
+        await receive_event(a, MemberLeft)
         assert a.counters.deaths >= 1
         assert a.counters.packets_in > 0
         assert not a.counters.rejected
@@ -86,9 +86,9 @@ async def test_another_secret_is_told_on_both_sides_and_nothing_joins(
         joined = await b.join([a.endpoint])
         assert not joined.contacted
         assert list(joined.failed) == [a.endpoint]
-        rejected = await event(a, PeerRejected)
+        rejected = await receive_event(a, PeerRejected)
         assert (rejected.reason, rejected.source.host) == (here, "127.0.0.1")
-        rejected = await event(b, PeerRejected)
+        rejected = await receive_event(b, PeerRejected)
         assert (rejected.reason, rejected.source) == (there, a.endpoint)
         assert set(a.members()) == {"a"}
         assert set(b.members()) == {"b"}
@@ -198,7 +198,7 @@ async def test_meta_is_announced() -> None:
         await b.join([a.endpoint])
         await knows(a, "a", "b")
         b.set_meta(b"draining")
-        assert (await event(a, MemberUpdated)).view.meta == b"draining"
+        assert (await receive_event(a, MemberUpdated)).view.meta == b"draining"
         with pytest.raises(UsageError, match="512"):
             b.set_meta(bytes(513))
 
@@ -208,9 +208,9 @@ async def test_a_restart_under_the_same_name_is_taken_back() -> None:
     async with ring("a") as a:
         async with ring("b") as b:
             await b.join([a.endpoint])
-            await event(a, MemberJoined)
+            await receive_event(a, MemberJoined)
             port = b.endpoint.port
-        await event(a, MemberDead)
+        await receive_event(a, MemberDead)
         again = Ring(
             name="b",
             bind=("127.0.0.1", port),
@@ -221,7 +221,7 @@ async def test_a_restart_under_the_same_name_is_taken_back() -> None:
         )
         async with again:
             await again.join([a.endpoint])
-            assert (await event(a, MemberJoined)).view.meta == b"again"
+            assert (await receive_event(a, MemberJoined)).view.meta == b"again"
 
 
 @pytest.mark.system
@@ -302,7 +302,7 @@ async def test_a_slow_reader_is_told_what_it_missed() -> None:
         await a.events.receive()
         await a.events.receive()
         a._emit(MemberUpdated(view))
-        assert (await event(a, EventsLost)).count == lost
+        assert (await receive_event(a, EventsLost)).count == lost
 
 
 @pytest.mark.system

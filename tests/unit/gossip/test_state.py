@@ -278,7 +278,8 @@ def test_leave_with_only_the_dead_to_tell_is_over_once() -> None:
     bench = Bench(members=["b"])
     bench.hear(Dead(1, "b", "c"))
     bench.node.leave(now=bench.now)
-    outputs = [*bench.node.take_outputs(), *bench.wait(20.0)]
+    outputs = bench.node.take_outputs()
+    outputs += bench.wait(20.0)
     assert Dead(1, "me", "me") in [message for _, message in bench.messages(outputs)], (
         "the dead are told as well"
     )

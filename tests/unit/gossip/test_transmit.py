@@ -19,20 +19,20 @@ FAST = SwimConfig(fast_lane=FastLaneConfig())
 SLOW = SwimConfig(disable_tcp_pings=True)
 
 
-def gossiped(bench: Bench, name: str) -> list[Output]:
+def wait_for_gossip(bench: Bench, name: str) -> list[Output]:
     return bench.wait(0.25)
 
 
-def pinged(bench: Bench, name: str) -> list[Output]:
+def wait_for_ping(bench: Bench, name: str) -> list[Output]:
     return bench.wait(1.0)
 
 
-def suspected(bench: Bench, name: str) -> list[Output]:
+def suspect(bench: Bench, name: str) -> list[Output]:
     bench.hear(Suspect(1, name, "x"))
     return bench.wait(1.0)
 
 
-def asked_as_relay(bench: Bench, name: str) -> list[Output]:
+def ask_as_relay(bench: Bench, name: str) -> list[Output]:
     bench.hear(alive("other", 11))
     while True:
         to, ping = bench.wait_until_sent(Ping)
@@ -41,35 +41,35 @@ def asked_as_relay(bench: Bench, name: str) -> list[Output]:
         bench.hear(Ack(ping.seq))
 
 
-def acked(bench: Bench, name: str) -> list[Output]:
+def ask_for_ack(bench: Bench, name: str) -> list[Output]:
     return bench.hear(Ping(9, "me", address(10), PORT, name))
 
 
-def told_of_silence(bench: Bench, name: str) -> list[Output]:
+def ask_for_nack(bench: Bench, name: str) -> list[Output]:
     bench.hear(IndirectPing(7, address(60), 999, "far", True, address(10), PORT, name))
     return bench.wait(0.6)
 
 
-def passed_an_ack_on(bench: Bench, name: str) -> list[Output]:
+def pass_an_ack_on(bench: Bench, name: str) -> list[Output]:
     outputs = bench.hear(IndirectPing(7, address(60), 999, "far", False, address(10), PORT, name))
     (seq,) = [message.seq for _, message in bench.messages(outputs) if isinstance(message, Ping)]
     return bench.hear(Ack(seq))
 
 
-def pinged_for_another(bench: Bench, name: str) -> list[Output]:
+def ping_for_another(bench: Bench, name: str) -> list[Output]:
     return bench.hear(IndirectPing(7, address(10), PORT, name))
 
 
-def sent_a_user_message(bench: Bench, name: str) -> list[Output]:
+def send_a_user_message(bench: Bench, name: str) -> list[Output]:
     bench.node.send_user(name, b"hello", reliable=False, now=bench.now)
     return bench.node.take_outputs()
 
 
-def told_directly(bench: Bench, name: str) -> list[Output]:
+def provoke_refutation(bench: Bench, name: str) -> list[Output]:
     return bench.hear(Suspect(1, "me", name), source=PEER)
 
 
-def accused_in_the_lane(bench: Bench, name: str) -> list[Output]:
+def accuse_in_the_lane(bench: Bench, name: str) -> list[Output]:
     """The other member answers and so proves our link; the peer is silent until it is accused."""
     bench.hear(alive("other", 11, meta=META))
     outputs: list[Output] = []
@@ -82,7 +82,7 @@ def accused_in_the_lane(bench: Bench, name: str) -> list[Output]:
     return outputs
 
 
-def asked_after_when_dead(bench: Bench, name: str) -> list[Output]:
+def declare_dead(bench: Bench, name: str) -> list[Output]:
     bench.wait_answered(0.5)
     bench.hear(Dead(1, name, "me", fast=True))
     return bench.wait(0.3)
@@ -91,20 +91,20 @@ def asked_after_when_dead(bench: Bench, name: str) -> list[Output]:
 Act = Callable[[Bench, str], list[Output]]
 
 ROWS: list[tuple[Act, SwimConfig, list[type[PacketMessage]], bool]] = [
-    (gossiped, SLOW, [Alive], True),
-    (suspected, SLOW, [Ping, Suspect], True),
-    (sent_a_user_message, SLOW, [User], True),
-    (told_directly, FAST, [Alive], True),
-    (accused_in_the_lane, FAST, [Ping, Suspect], True),
-    (pinged, SLOW, [Ping], False),
-    (asked_as_relay, SLOW, [IndirectPing], False),
-    (acked, SLOW, [Ack], False),
-    (told_of_silence, SLOW, [Nack], False),
-    (passed_an_ack_on, SLOW, [Ack], False),
-    (pinged_for_another, SLOW, [Ping], False),
-    (pinged, FAST, [Ping], False),
-    (acked, FAST, [Ack], False),
-    (asked_after_when_dead, FAST, [Ping], False),
+    (wait_for_gossip, SLOW, [Alive], True),
+    (suspect, SLOW, [Ping, Suspect], True),
+    (send_a_user_message, SLOW, [User], True),
+    (provoke_refutation, FAST, [Alive], True),
+    (accuse_in_the_lane, FAST, [Ping, Suspect], True),
+    (wait_for_ping, SLOW, [Ping], False),
+    (ask_as_relay, SLOW, [IndirectPing], False),
+    (ask_for_ack, SLOW, [Ack], False),
+    (ask_for_nack, SLOW, [Nack], False),
+    (pass_an_ack_on, SLOW, [Ack], False),
+    (ping_for_another, SLOW, [Ping], False),
+    (wait_for_ping, FAST, [Ping], False),
+    (ask_for_ack, FAST, [Ack], False),
+    (declare_dead, FAST, [Ping], False),
 ]
 """What brings the datagram about, its first messages, and whether it goes to a member and not just to an address."""
 
@@ -146,7 +146,7 @@ def begin(bench: Bench, datagram: SendDatagram, count: int) -> list[type[object]
 @pytest.mark.parametrize("lane", [SLOW, FAST])
 def test_strangers_get_none(lane: SwimConfig) -> None:
     bench = Bench(lane)
-    for act in (acked, told_of_silence, passed_an_ack_on, pinged_for_another):
+    for act in (ask_for_ack, ask_for_nack, pass_an_ack_on, ping_for_another):
         sent = [datagram for datagram in of(SendDatagram, act(bench, "stranger")) if datagram.to == PEER]
         assert sent
         assert not any(datagram.data[0] == 0x0C for datagram in sent)

@@ -26,10 +26,11 @@ def pauses(bench, node):
 def wait_for(bench, kind, seconds=10):
     """How long it takes until such an output, or None."""
     began = bench.now
-    return bench.now - began if bench.run(seconds, lambda: bench.seen(kind)) else None
+    found = bench.run(seconds, lambda: bench.seen(kind))
+    return bench.now - began if found else None
 
 
-def result(bench):
+def step_detector(bench):
     return bench.core.detector.step(["n3"], bench.now)
 
 
@@ -102,7 +103,8 @@ def test_a_slow_node_gets_twice_its_delay_to_answer(delay_s, from_the_start):
         bench.run(delay_s)
         hear(bench, "n3")
         bench.cut("n3")
-    assert 2 * delay_s < wait_for(bench, Reported) < 2 * delay_s + 2 * FAST_S
+    waited_s = wait_for(bench, Reported)
+    assert 2 * delay_s < waited_s < 2 * delay_s + 2 * FAST_S
     assert probed(bench, "n2")[0] > probed(bench, "n3")[0] + 2 * delay_s
 
 
@@ -113,7 +115,8 @@ def test_late_evidence_must_settle(missing, late_s, settle_s):
     bench.delay_s["n3"] = ROUND_TRIP_S if settle_s else PROMPT_S / 5
     getattr(bench.start().cut("n3"), missing).add("n2")
     assert wait_for(bench, Reported, late_s) is None
-    assert settle_s < wait_for(bench.cut("n3"), Reported) < settle_s + 3 * SLOW_S
+    waited_s = wait_for(bench.cut("n3"), Reported)
+    assert settle_s < waited_s < settle_s + 3 * SLOW_S
     evidence_at = bench.times(Probe if missing == "silent" else Ask, node="n2")[0]
     assert evidence_at < probed(bench, "n3")[-1] < bench.now, "a last probe follows the evidence"
 
@@ -125,10 +128,10 @@ def test_a_death_lapses_with_its_evidence_and_must_then_settle(missing, valid_s)
     getattr(bench, missing).add("n2")
     for seconds, dead in (valid_s - 2 * FAST_S, {"n3"}), (3 * FAST_S, set()):
         bench.run(seconds)
-        assert result(bench).dead == dead
+        assert step_detector(bench).dead == dead
     for seconds, dead in (SETTLE_S, set()), (3 * SLOW_S, {"n3"}):
         bench.cut("n3").run(seconds)
-        assert result(bench).dead == dead
+        assert step_detector(bench).dead == dead
 
 
 def test_half_of_the_nodes_are_no_majority_and_only_the_unheard_are_called_again():
@@ -153,7 +156,7 @@ def test_the_test_for_a_proxy_is_no_sign_of_life():
     bench = Bench().start().cut("n3")
     wait_for(bench, Reported)
     bench.core.receive_answer(Probe("n3", "n3", NO_PORT), bench.now, Answer.RESET)
-    assert result(bench).dead == {"n3"}
+    assert step_detector(bench).dead == {"n3"}
 
 
 @pytest.mark.parametrize(
@@ -176,7 +179,7 @@ def test_a_return_needs_recent_answers_of_the_node_its_speaker_the_ring_and_a_ma
     assert wait_for(bench.cut(), Ended, PATIENT_S)
     getattr(bench, missing).update(nodes)
     bench.run(valid_s + PATIENT_S)
-    assert not bench.run(PATIENT_S, lambda: result(bench).returned)
+    assert not bench.run(PATIENT_S, lambda: step_detector(bench).returned)
 
 
 def test_the_answer_of_its_speaker_does_not_replace_that_of_the_node():
@@ -187,13 +190,14 @@ def test_the_answer_of_its_speaker_does_not_replace_that_of_the_node():
     bench.core.receive_member_list(Ask("n3", "n3", bench.now), bench.member_list("n3"), bench.now)
     for nodes, returned in (["n1", "n2"], {}), (["n3"], {"n3": "boot"}):
         hear(bench, *nodes)
-        assert result(bench).returned == returned
+        assert step_detector(bench).returned == returned
 
 
 def test_a_routine_probe_also_asks_the_speaker_of_a_node_without_pods():
     bench = Bench()
     bench.delete("p3")
-    assert bench.start().times(Ask, node="n3", after=None) == probed(bench, "n3") != []
+    bench.start()
+    assert bench.times(Ask, node="n3", after=None) == probed(bench, "n3") != []
 
 
 def test_a_new_slice_brings_the_probes_of_all_its_nodes_forward():

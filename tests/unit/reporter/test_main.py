@@ -40,7 +40,10 @@ clusters: [{name: test, cluster: {server: "%s"}}]
 async def empty_cluster(request, answer):
     """Answer as an API server without objects that has the admission policies, and as a speaker."""
     if request.path == "/members":
-        await (answer.status(500, "Broken") if request.query else answer.json(MEMBERS))
+        if request.query:
+            await answer.status(500, "Broken")
+        else:
+            await answer.json(MEMBERS)
     elif "watch" in request.query:
         await answer.begin()
         await anyio.sleep_forever()

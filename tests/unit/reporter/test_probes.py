@@ -54,7 +54,7 @@ class Node(Bench):
                     self.probes.receive_answer(probe, self.now + RETRY_S / 4, answer)
         return found
 
-    def targets(self):
+    def take_targets(self):
         taken = self.probes.take_suspect_probes("n1")
         return sorted(each.address for each in taken if each.pod)
 
@@ -72,7 +72,8 @@ def test_the_pause_doubles_while_a_target_fails_and_starts_anew_after_a_return(t
         assert found[:6] == [RETRY_S * 2**each for each in range(6)]
         assert all(found[5] < each <= ROUTINE_S for each in found[6:])
         node.probes.recheck("n1")
-    assert all(ROUTINE_S / 2 < each <= ROUTINE_S for each in pauses(node.run_rounds(250)))
+    found = pauses(node.run_rounds(250))
+    assert all(ROUTINE_S / 2 < each <= ROUTINE_S for each in found)
     assert pauses(node.run_rounds(100, n1=RESET))[:2] == [RETRY_S, 2 * RETRY_S]
 
 
@@ -102,7 +103,7 @@ def test_what_the_answers_prove(pods, answers, answered, pod_network, unreachabl
             assert probes.unreachable(["n1"]) == unreachable
         assert probes.unreachable(()) == unreachable
         assert (probes.has_answered("n1"), probes.knows_pod_network("n1")) == (answered, pod_network)
-        assert node.targets() == sorted({*pods} - ({"a"} if "b" in pods else set()))
+        assert node.take_targets() == sorted({*pods} - ({"a"} if "b" in pods else set()))
         probes.recheck("n1")
 
 
@@ -118,8 +119,10 @@ def test_a_target_that_falls_silent_is_retried_and_then_forgotten():
     node = Node("a", "b")
     node.run_rounds()
     node.now += ROUTINE_S
-    assert (len(node.run_rounds(FORGET_MISSES, a=None)), node.targets()) == (FORGET_MISSES, ["a", "b"])
-    assert (len(node.run_rounds(5, a=None)), node.targets()) == (1, ["b"])
+    assert len(node.run_rounds(FORGET_MISSES, a=None)) == FORGET_MISSES
+    assert node.take_targets() == ["a", "b"]
+    assert len(node.run_rounds(5, a=None)) == 1
+    assert node.take_targets() == ["b"]
 
 
 @pytest.mark.parametrize("order", [1, -1], ids=["hostNetwork first", "hostNetwork last"])
@@ -130,8 +133,12 @@ def test_the_targets_are_bounded_and_host_network_takes_no_namespaces_place(orde
         for name in (f"{group or 'h'}{number}" for number in range(KNOWN_PODS + 1)):
             node.serve(name)
             node.probes.receive_answer(Probe("n1", name, 80, name, group), node.now)
-    assert [*Counter(name[0] for name in node.targets()).values()] == [KNOWN_PODS] * (KNOWN_NAMESPACES + 1)
-    assert {*node.run_rounds()[0]} == {"n1", *node.targets()}
+    assert [*Counter(name[0] for name in node.take_targets()).values()] == [KNOWN_PODS] * (
+        KNOWN_NAMESPACES + 1
+    )
+    rounds = node.run_rounds()
+    targets = node.take_targets()
+    assert {*rounds[0]} == {"n1", *targets}
 
 
 @pytest.mark.parametrize("namespaces", [1, 5 * SEARCHED_PODS])
@@ -142,19 +149,21 @@ def test_all_pods_are_tried_in_turn_before_they_count_as_unreachable(namespaces)
     assert (node.probes.unreachable(()), node.probes.unreachable(["n1"])) == (NOTHING, PODS)
     found += node.run_rounds(1, None, n1=ACCEPTED).values()
     assert (set().union(*found), node.probes.unreachable(())) == ({"n1", *pods}, PODS)
-    assert {name for _ in range(5) for name in node.targets()} == {*pods}
+    assert {name for _ in range(5) for name in node.take_targets()} == {*pods}
 
 
 def test_large_namespaces_take_turns_too():
     node = Node(*(f"{chr(0x100 + number // 3)}{number}" for number in range(6 * SEARCHED_PODS)))
-    assert len({name[0] for name in node.targets() + node.targets()}) == 2 * SEARCHED_PODS
+    targets = node.take_targets()
+    targets += node.take_targets()
+    assert len({name[0] for name in targets}) == 2 * SEARCHED_PODS
 
 
 def test_few_refusing_pods_are_kept_and_a_new_pod_is_tried_first():
     node = Node(*(f"a{number}" for number in range(SEARCHED_PODS + KNOWN_PODS)))
     node.run_rounds(1, RESET)
     node.serve("a-new")
-    found = node.targets()
+    found = node.take_targets()
     assert (len(found), "a-new" in found) == (SEARCHED_PODS + KNOWN_PODS, True)
 
 
@@ -163,9 +172,11 @@ def test_a_target_that_begins_to_refuse_is_replaced_soon_and_may_return():
     node = Node(first, *others)
     node.run_rounds()
     node.now += ROUTINE_S
-    assert (list(node.run_rounds(5, a0=RESET)), node.targets()) == ([0, 1], others)
+    assert list(node.run_rounds(5, a0=RESET)) == [0, 1]
+    assert node.take_targets() == others
     node.delete(others.pop())
-    assert (list(node.run_rounds(5)), node.targets()) == ([0], [first, *others])
+    assert list(node.run_rounds(5)) == [0]
+    assert node.take_targets() == [first, *others]
 
 
 CHANGES = {
@@ -215,7 +226,7 @@ def test_each_address_is_probed_at_a_tcp_port_of_its_family():
     node.serve("a-database", exempt=Spared.VOLUME)
     node.serve("a", addresses=("a", "a::"))
     node.add_slice("udp", "a", port=53, ports=())
-    assert node.targets() == ["a"]
+    assert node.take_targets() == ["a"]
     node.add_slice("six", "a", address_type="IPv6", port=86)
     taken = node.probes.take_suspect_probes("n1")
     assert {(each.address, each.port) for each in taken if each.pod} == {
@@ -228,9 +239,9 @@ def test_spared_pods_with_host_network_are_probed_only_for_want_of_others():
     node = Node()
     for name in "h1", "h2":
         node.serve(name, exempt=Spared.NO_REPLICA_SET)
-    assert node.targets() == ["h1", "h2"]
+    assert node.take_targets() == ["h1", "h2"]
     node.serve("a")
-    assert node.targets() == ["a"]
+    assert node.take_targets() == ["a"]
 
 
 def test_the_round_trip_is_that_of_the_first_answer_to_a_recent_routine_probe():
@@ -256,7 +267,8 @@ def test_the_test_for_a_proxy_needs_an_own_address_and_its_result_lasts_until_th
     probes = node.probes
     node.add_node("n1")
     node.change("n1", address="")
-    assert probes.take_control_probe("n1", 100.0) == probes.take_control_probe("n9", 100.0) == []
+    assert probes.take_control_probe("n1", 100.0) == []
+    assert probes.take_control_probe("n9", 100.0) == []
     node.add_node("n1")
     (probe,) = probes.take_control_probe("n1", 100.0)
     probes.receive_answer(probe, 100.0)

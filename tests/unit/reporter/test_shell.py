@@ -81,7 +81,10 @@ async def test_a_speaker_is_asked_for_what_follows_its_last_revision():
 async def test_work_begins_on_the_first_connection_that_answers_and_again_after_a_renewal():
     async def api(request, answer):
         # Of every three connections, two lead to a dead server.
-        await (answer.status(403, "Forbidden") if len(server.requests) % 3 == 0 else anyio.sleep_forever())
+        if len(server.requests) % 3 == 0:
+            await answer.status(403, "Forbidden")
+        else:
+            await anyio.sleep_forever()
 
     began = []
     errors = []
@@ -127,7 +130,10 @@ async def test_only_a_few_connections_are_opened_at_once(monkeypatch):
 
 async def test_connections_to_a_dead_server_do_not_block_later_ones():
     async def api(_request, answer):
-        await (answer.json({}) if len(server.requests) > 2 * CONCURRENT_ATTEMPTS else anyio.sleep_forever())
+        if len(server.requests) > 2 * CONCURRENT_ATTEMPTS:
+            await answer.json({})
+        else:
+            await anyio.sleep_forever()
 
     async with ScriptedServer(api) as server:
         connections = Connections(partial(ApiClient, Access(server.url)), pytest.fail)
@@ -194,7 +200,7 @@ async def test_a_broken_connection_is_followed_by_a_repeat_without_a_pause(monke
     assert owner.ended == [200]
 
 
-def listed(answer, *names):
+def send_list(answer, *names):
     items = [{"metadata": {"namespace": "default", "name": name}} for name in names]
     return answer.json({"metadata": {"resourceVersion": "1"}, "items": items})
 
@@ -215,11 +221,10 @@ def listed(answer, *names):
 async def test_only_the_policy_may_refuse_the_dry_runs(pod, piece, expected):
     async def api(request, answer):
         code, message = pod if "/pods/" in request.path else piece
-        await (
-            listed(answer, "kubernetes-x")
-            if request.method == "GET"
-            else answer.status(code, "Refused", message)
-        )
+        if request.method == "GET":
+            await send_list(answer, "kubernetes-x")
+        else:
+            await answer.status(code, "Refused", message)
 
     async with ScriptedServer(api) as server, ApiClient(Access(server.url)) as client:
         fault = await policy_fault(client, "ns", "own")
@@ -232,7 +237,7 @@ async def test_only_the_policy_may_refuse_the_dry_runs(pod, piece, expected):
 async def test_without_a_slice_of_the_api_servers_any_other_serves_the_dry_run(others):
     async def api(request, answer):
         if request.method == "GET":
-            await listed(answer, *([] if "labelSelector" in request.query else others))
+            await send_list(answer, *([] if "labelSelector" in request.query else others))
         else:
             await answer.status(422, "Refused", POLICY_PREFIX)
 

@@ -69,7 +69,7 @@ class DrawnCluster:
         for decider in self.deciders.values():
             settle(decider)
 
-    def states(self, changes):
+    def play(self, changes):
         """Yield the cluster after its start, and again after each of so many changes."""
         self.take_batches()
         yield self

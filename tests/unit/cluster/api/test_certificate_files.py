@@ -26,7 +26,7 @@ def trusted(context):
     return sorted(each["subject"][0][0][1] for each in context.get_ca_certs())
 
 
-def written(file, data):
+def write_file(file, data):
     file.write_bytes(data)
     return file
 
@@ -51,7 +51,7 @@ def shown(monkeypatch):
     ids=["no CA", "a CA", "no verification"],
 )
 def test_the_systems_cas_count_only_where_no_other_is_given(options, names, tmp_path, monkeypatch):
-    monkeypatch.setenv("SSL_CERT_FILE", str(written(tmp_path / "system.crt", FIRST.pem)))
+    monkeypatch.setenv("SSL_CERT_FILE", str(write_file(tmp_path / "system.crt", FIRST.pem)))
     monkeypatch.setenv("SSL_CERT_DIR", str(tmp_path))
     assert trusted(client_tls(**options)) == names
 
@@ -93,23 +93,23 @@ def test_data_takes_precedence_over_files(tmp_path, shown):
     client_tls(
         verify=False,
         cert_data=ME.pem,
-        cert_file=written(tmp_path / "crt", FIRST.pem),
+        cert_file=write_file(tmp_path / "crt", FIRST.pem),
         key_data=ME.key_pem,
-        key_file=written(tmp_path / "key", FIRST.key_pem),
+        key_file=write_file(tmp_path / "key", FIRST.key_pem),
     )
     assert [loaded for _, loaded in shown] == [[ME.certificate.public_bytes(Encoding.DER)]]
 
 
 def test_a_key_of_another_certificate_is_named_in_openssls_short_words(tmp_path):
-    file = written(tmp_path / "me.crt", ME.pem)
+    file = write_file(tmp_path / "me.crt", ME.pem)
     with pytest.raises(CredentialsError) as caught:
         client_tls(verify=False, cert_file=file, key_data=FIRST.key_pem)
     assert str(caught.value) == f"{file}: no usable client certificate and key: KEY_VALUES_MISMATCH"
 
 
 def test_a_new_ca_counts_while_the_key_file_is_missing(tmp_path):
-    ca = written(tmp_path / "ca", FIRST.pem)
-    key = written(tmp_path / "key", ME.key_pem)
+    ca = write_file(tmp_path / "ca", FIRST.pem)
+    key = write_file(tmp_path / "key", ME.key_pem)
     tls = ClientTls(ca_file=ca, cert_data=ME.pem, key_file=key)
     key.unlink()
     ca.write_bytes(FIRST.pem + SECOND.pem)
@@ -117,7 +117,7 @@ def test_a_new_ca_counts_while_the_key_file_is_missing(tmp_path):
 
 
 def test_a_key_file_that_was_emptied_and_removed_counts_again_when_it_returns(tmp_path):
-    key = written(tmp_path / "key", ME.key_pem)
+    key = write_file(tmp_path / "key", ME.key_pem)
     tls = ClientTls(verify=False, cert_data=ME.pem, key_file=key)
     before = tls.contexts()
     key.write_bytes(b"")

@@ -43,7 +43,8 @@ def test_a_lasting_conflict_is_named_and_costs_a_few_writes_an_hour_at_any_size(
     writer = Writer(keys, lag_s)
     writer.run(900 if lag_s else 600)
     for _ in range(3):
-        assert 1 <= len(writer.run(HOUR)) <= 3
+        writes = writer.run(HOUR)
+        assert 1 <= len(writes) <= 3
         assert writer.corrections.undone == keys
 
 
@@ -78,4 +79,5 @@ def test_a_conflict_ends_when_its_object_is_right_again():
     writer = Writer("a")
     writer.run(900)
     writer.wrong_from.clear()
-    assert (writer.run(5), writer.corrections.undone) == ([], [])
+    assert writer.run(5) == []
+    assert writer.corrections.undone == []

@@ -47,7 +47,8 @@ def post(queue, name, now):
 
 
 def use_up_burst(queue, name):
-    assert all(add(queue, name, str(number)) for number in range(25))
+    for number in range(25):
+        assert add(queue, name, str(number))
 
 
 def test_an_object_gets_25_events_of_any_type_and_then_one_in_five_minutes(queue):
@@ -126,7 +127,8 @@ def test_the_other_objects_wait_until_a_trial_has_lasted_two_minutes(corrections
 def test_a_conflict_ends_without_a_trial_if_nothing_is_wrong_any_more(corrections):
     corrections.select(["a", "b"], 3)
     assert corrections.undone == ["a", "b"]
-    assert (corrections.select([], 23), corrections.undone) == ([], [])
+    assert corrections.select([], 23) == []
+    assert corrections.undone == []
 
 
 def test_another_error_is_logged_after_a_minute():

@@ -111,7 +111,9 @@ def test_a_token_file_that_seems_unchanged_is_read_again_only_after_a_refusal(tm
     write("one")
     assert token.current() == "one"
     write("two")
-    assert [token.current(), token.refresh(), token.current()] == ["one", True, "two"]
+    assert token.current() == "one"
+    assert token.refresh() is True
+    assert token.current() == "two"
 
 
 def test_an_error_without_a_number_is_shown_by_its_text():

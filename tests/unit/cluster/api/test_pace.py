@@ -18,7 +18,10 @@ def asked(seconds: float, *, callers: int, taken_a_second: float, retry_after_s:
     sent = 0
     taken = 0
     # When each caller's request reaches the server.
-    waiting = [(pace.reserve(0.0), caller) for caller in range(callers)]
+    waiting = []
+    for caller in range(callers):
+        wait_s = pace.reserve(0.0)
+        waiting.append((wait_s, caller))
     heapq.heapify(waiting)
     while waiting[0][0] < seconds:
         now, caller = heapq.heappop(waiting)
@@ -32,7 +35,8 @@ def asked(seconds: float, *, callers: int, taken_a_second: float, retry_after_s:
             pace.speed_up()
         else:
             pace.slow_down(now, answer, retry_after_s)
-        heapq.heappush(waiting, (answer + pace.reserve(answer), caller))
+        wait_s = pace.reserve(answer)
+        heapq.heappush(waiting, (answer + wait_s, caller))
     return sent, taken
 
 

@@ -310,7 +310,8 @@ def test_only_a_changed_file_gives_a_new_context(tmp_path):
     tls = ClientTls(ca_file=file)
     (first,) = tls.contexts()
     vouched = tls.vouch(certificate(), NOW)
-    assert (tls.vouch(certificate(CA), NOW), tls.contexts()) == (vouched, (first, vouched))
+    assert tls.vouch(certificate(CA), NOW) == vouched
+    assert tls.contexts() == (first, vouched)
     file.unlink()
     assert tls.contexts() == (first, vouched)
     file.write_text(pem)

@@ -415,7 +415,8 @@ def test_retry_after_is_respected_within_reason_but_not_in_step() -> None:
         waits.add(m.wait())
         m.take()
         m.fail(ApiError(429, "TooManyRequests", "slow down"), retry_after_s=99_999.0)
-        assert MAX_RETRY_AFTER_S <= m.wait() <= MAX_RETRY_AFTER_S + 1.0
+        waited = m.wait()
+        assert MAX_RETRY_AFTER_S <= waited <= MAX_RETRY_AFTER_S + 1.0
     assert min(waits) >= 7.0
     assert len(waits) == 20
 
@@ -553,8 +554,10 @@ def test_a_proxy_that_answers_429_during_a_whole_restore_does_not_hide_it():
     m.start_watching(service("lost", 1))
     m.fail()
     began = m.now
-    while m.wait_for_request() == ["version"] and m.now < began + HELD_S:
+    requests = m.wait_for_request()
+    while requests == ["version"] and m.now < began + HELD_S:
         m.fail(THROTTLED, retry_after_s=1.0)
+        requests = m.wait_for_request()
     assert m.feed_page_and_wait(page(1100)) == ["page"]
     assert m.feed_page(page(1100)) == ["-lost@1", "watch 1100"]
 
@@ -601,7 +604,8 @@ def test_the_recovery_of_another_watch_shortens_a_pause_but_not_retry_after(retr
             m.wait()
         m.fail(retry_after_s=retry_after_s)
         m.core.server_returned(m.now)
-        assert retry_after_s <= m.wait() <= retry_after_s + 5
+        waited = m.wait()
+        assert retry_after_s <= waited <= retry_after_s + 5
 
 
 def test_half_open_connection_is_given_up() -> None:

@@ -292,7 +292,7 @@ def verdict_text(found):
     return "refused, and the rest applies" if applicable(found) else "refused, and nothing applies"
 
 
-def described(made):
+def update_and_describe(made):
     """Yield the state of the configuration, line by line."""
     needs = {"Secrets": made.needs_secrets, "Nodes": made.needs_nodes, "the saved copy": made.needs_stored}
     reading = made.update_reading()
@@ -320,7 +320,7 @@ def test_the_configuration_after_each_event(history):
     before = None
     for title, event in HISTORIES[history].items():
         may_have_changed = event(made)
-        after = list(described(made))
+        after = list(update_and_describe(made))
         if after != before:
             when = "" if may_have_changed else " (which shows only when something else causes a reading)"
             record(f"* {title}{when}", *(f"    {line}" for line in after))

@@ -20,12 +20,12 @@ WORKING = (
 )
 
 
-def applied(made):
+def validate(made):
     return applicable(made.validate_resources().found)
 
 
-def routes(made):
-    return {each.name: [one.localpref for one in each.bgp_advertisements] for each in applied(made).pools}
+def routes(config):
+    return {each.name: [one.localpref for one in each.bgp_advertisements] for each in config.pools}
 
 
 @pytest.mark.parametrize(
@@ -45,28 +45,29 @@ def routes(made):
 )
 def test_what_works_keeps_its_last_good_state(change):
     made = sources(*WORKING)
-    before = applied(made)
+    before = validate(made)
     for _ in range(2):
         assert sources(change, into=made).validate_resources().errors
-        assert (applied(made).pools, applied(made).peers) == (before.pools, before.peers)
+        after = validate(made)
+        assert (after.pools, after.peers) == (before.pools, before.peers)
         made.set_secret("unrelated", None)
 
 
 def test_a_deleted_object_is_gone_though_it_was_invalid():
     made = sources(*WORKING)
-    applied(made)
-    assert applied(sources(peer("bfdProfile: later"), into=made)).peers
+    validate(made)
+    assert validate(sources(peer("bfdProfile: later"), into=made)).peers
     made.set_resource(PEER, "a", None)
-    assert not applied(made).peers
+    assert not validate(made).peers
 
 
 @pytest.mark.parametrize("deletion_seen", [True, False])
 def test_a_peer_that_is_recreated_as_invalid_inherits_nothing(deletion_seen):
     made = sources(pool(), with_uid(peer()))
-    assert applied(made).peers
+    assert validate(made).peers
     if deletion_seen:
         made.set_resource(PEER, "a", None)
-    assert not applied(sources(with_uid(peer("bfdProfile: later"), "second"), into=made)).peers
+    assert not validate(sources(with_uid(peer("bfdProfile: later"), "second"), into=made)).peers
 
 
 def test_recreated_objects_inherit_neither_next_hops_nor_routes():
@@ -74,9 +75,10 @@ def test_recreated_objects_inherit_neither_next_hops_nor_routes():
         peer(annotations={"vipring.io/next-hops": each}) for each in ("198.18.0.200-198.18.0.201/24", "x")
     )
     made = sources(pool(), with_uid(good), with_uid(bgp("localPref: 5")))
-    assert applied(made).peers[0].next_hops
+    assert validate(made).peers[0].next_hops
     sources(with_uid(bad, "second"), with_uid(bgp("communities: [later]"), "second"), into=made)
-    assert (applied(made).peers[0].next_hops, routes(made)) == (None, {"a": []})
+    config = validate(made)
+    assert (config.peers[0].next_hops, routes(config)) == (None, {"a": []})
 
 
 def test_without_a_last_good_state_only_the_invalid_parts_are_left_out():
@@ -89,19 +91,21 @@ def test_without_a_last_good_state_only_the_invalid_parts_are_left_out():
         bgp("aggregationLength: 24, localPref: 1, communities: [quiet]"),
         bgp("communities: [bad]", "b"),
     )
-    assert ([each.name for each in applied(made).peers], routes(made)) == (["a"], {"a": [1], "small": []})
+    config = validate(made)
+    assert ([each.name for each in config.peers], routes(config)) == (["a"], {"a": [1], "small": []})
 
 
 @pytest.mark.parametrize(("addresses", "kept"), [("198.18.1.0/25", [1]), ("198.18.7.0/25", [])])
 def test_a_last_good_aggregate_never_covers_new_addresses(addresses, kept):
     made = sources(pool(), bgp("aggregationLength: 24, localPref: 1"))
-    applied(made)
-    assert routes(sources(pool(addresses=addresses), into=made)) == {"a": kept}
+    validate(made)
+    sources(pool(addresses=addresses), into=made)
+    assert routes(validate(made)) == {"a": kept}
 
 
 def test_an_invalid_pool_refuses_everything_and_is_named_first():
     made = sources(peer("bfdProfile: later"), pool(), l2("ipAddressPools: [a, a]"))
-    assert applied(made) is None
+    assert validate(made) is None
     assert made.validate_resources().found.error.startswith("L2Advertisement a: ")
 
 
@@ -114,8 +118,8 @@ def test_a_conflict_needs_a_node_that_gets_both(pair):
     for rack, errors in (("z", 0), ("a", 2)):
         assert made.set_node("n1", Node(ObjectMeta(labels={"rack": rack})))
         assert len(made.validate_resources().errors) == errors
-    config = applied(made)
-    assert [each.name for each in config.peers] == ["b"] or routes(made) == {"a": [1]}, (
+    config = validate(made)
+    assert [each.name for each in config.peers] == ["b"] or routes(config) == {"a": [1]}, (
         "the one for all nodes stays"
     )
 
@@ -123,4 +127,5 @@ def test_a_conflict_needs_a_node_that_gets_both(pair):
 def test_one_router_may_be_reached_from_two_source_addresses():
     made = sources(peer("sourceAddress: 198.18.0.11"), peer("sourceAddress: 198.18.0.12", "b"))
     verdict = made.validate_resources()
-    assert (len(applied(made).peers), verdict.errors) == (2, ())
+    assert len(validate(made).peers) == 2
+    assert verdict.errors == ()

@@ -154,7 +154,8 @@ def test_a_reading_lists_the_advertisements_with_their_pools():
 def test_only_a_process_that_never_had_valid_pools_needs_the_stored_copy():
     running = sources(A)
     running.update_reading()
-    assert (sources(A, BROKEN).needs_stored, sources(BROKEN, into=running).needs_stored) == (True, False)
+    sources(BROKEN, into=running)
+    assert (sources(A, BROKEN).needs_stored, running.needs_stored) == (True, False)
 
 
 def test_nodes_are_needed_for_a_possible_conflict_of_the_live_objects():

@@ -62,7 +62,8 @@ def test_too_many_communities_cost_the_route_and_not_the_session(count, told):
     prefix = ip_network("2001:2:0:200::1/128")
     outgoing = pair.left.session.outgoing
     outgoing.want({prefix: Route(large_communities=frozenset((1, 1, number) for number in range(count)))})
-    assert (pair.start().states, prefix in outgoing.advertised) == (UP, told)
+    pair.start()
+    assert (pair.states, prefix in outgoing.advertised) == (UP, told)
 
 
 def test_the_advertisement_makes_nobody_route_through_this_node():
@@ -162,7 +163,8 @@ async def test_which_edits_need_a_new_session(change, stays):
     before = replace(PEER, bfd=BfdProfile())
     router = PeerSession(before, "n1", rng=Random(1), on_news=print)
     after = replace(before, **change)
-    assert (router.try_reconfigure(after), router.config) == (stays, after if stays else before)
+    assert router.try_reconfigure(after) == stays
+    assert router.config == (after if stays else before)
 
 
 def test_a_local_as_makes_a_router_of_our_own_as_an_external_one():

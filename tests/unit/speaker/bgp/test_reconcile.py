@@ -60,7 +60,8 @@ def test_a_session_starts_when_it_has_all_routes_unless_it_was_replaced_meanwhil
 
 def test_every_session_follows_its_next_hop_the_addresses_and_the_shutdown(node):
     node.settle()
-    assert (node.sessions.reconcile([ONE, TWO], {}), node.calls) == (False, [])
+    assert node.sessions.reconcile([ONE, TWO], {}) is False
+    assert node.calls == []
     node.hops[TWO] = ONE.peer_address + 100
     assert not node.sessions.reconcile([ONE, TWO], {})
     node.settle()

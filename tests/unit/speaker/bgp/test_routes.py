@@ -43,7 +43,9 @@ def test_a_floating_next_hop_is_for_routes_of_its_family_without_a_local_address
 
 def test_after_any_changes_the_routes_equal_fresh_ones_and_each_changed_prefix_is_returned():
     def put(routes, address, pool, local, leaving):
-        return routes.set_address(address, pool, local=local) | routes.set_leaving(address, leaving=leaving)
+        by_address = routes.set_address(address, pool, local=local)
+        by_leaving = routes.set_leaving(address, leaving=leaving)
+        return by_address | by_leaving
 
     rng = Random(chosen_seed())
     routes = Routes()

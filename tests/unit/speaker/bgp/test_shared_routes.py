@@ -106,7 +106,7 @@ class Aggregating(DrawnCluster):
 def states():
     first = chosen_seed()
     for seed in range(first, first + CLUSTERS):
-        yield from Aggregating(seed).states(CHANGES)
+        yield from Aggregating(seed).play(CHANGES)
 
 
 def as_planned(node, prefix, route):

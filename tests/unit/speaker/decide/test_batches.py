@@ -30,7 +30,7 @@ from tests.unit.speaker.decide.racks import (
 )
 
 
-def with_services(made, addresses):
+def add_services(made, addresses):
     for number, address in enumerate(addresses):
         made.set_service(balancer([address], name=f"web{number}"))
         made.set_slice(pods(f"web{number}", n1=READY))
@@ -67,26 +67,26 @@ def test_only_the_deletion_of_a_known_slice_is_a_change():
 
 
 def test_a_batch_has_at_most_a_hundred_services():
-    made = with_services(cluster(), (LAN + number for number in range(101)))
+    made = add_services(cluster(), (LAN + number for number in range(101)))
     assert [len(each.touched) for each in settle(made)] == [100, 1]
 
 
 @pytest.mark.parametrize(("endpoints", "batches"), [(4999, [2]), (5000, [1, 1])])
 def test_a_batch_ends_at_five_thousand_endpoints(endpoints, batches):
-    made = with_services(cluster(), [LAN, LAN + 1])
+    made = add_services(cluster(), [LAN, LAN + 1])
     made.set_slice(edited(pods("web0", n1=READY), {"folded": EndpointCounts(endpoints, endpoints)}))
     assert [len(each.touched) for each in settle(made)] == batches
 
 
 def test_services_on_one_address_fill_a_batch_sooner():
     """The n-th costs 1 for its endpoint and 2 for each before it, so n cost n². 71² is the first above 5,000."""
-    made = with_services(cluster(), [LAN] * 80)
+    made = add_services(cluster(), [LAN] * 80)
     made.take(0.0)
     assert len(made.users(LAN)) == 71
 
 
 def test_no_address_is_taken_over_whose_advertisement_is_gone_even_if_its_service_waits_for_a_later_batch():
-    made = with_services(cluster(on="n2"), (LAN + number for number in range(101)))
+    made = add_services(cluster(on="n2"), (LAN + number for number in range(101)))
     made.set_members(["n1"], "memberDead")
     settle(made)
     made.set_members(["n2"], "memberDead")

@@ -87,7 +87,8 @@ GONE = {
 def test_an_address_without_a_pool_is_announced_until_the_controller_takes_it(monkeypatch, objects):
     speaker = Speaker(monkeypatch, pool(), l2())
     with capture_logs() as lines:
-        assert speaker.apply(*objects) == speaker.run_and_read(10 * GRACE_S) == ON_LAYER2
+        assert speaker.apply(*objects) == ON_LAYER2
+        assert speaker.run_and_read(10 * GRACE_S) == ON_LAYER2
     assert "waitingForPool" in [line["event"] for line in lines]
     assert "grace period of 10 s" in speaker.decider.diagnose("default/web").notes[0]
     assert (speaker.state.config_error, speaker.state.update_errors) == (None, 0)

@@ -43,7 +43,8 @@ def test_the_timer_does_nothing_before_the_first_configuration():
 
 def test_a_starting_speaker_assumes_a_deleted_pool_for_thirty_seconds():
     speaker = Speaker(balancer([LAN], FROM_LAN))
-    assert speaker.configure(WITHOUT_LAN, 100.0) == speaker.tick_and_read(129.0) == {LAN}
+    assert speaker.configure(WITHOUT_LAN, 100.0) == {LAN}
+    assert speaker.tick_and_read(129.0) == {LAN}
     assert speaker.tick_and_read(131.0) == set()
 
 

@@ -15,7 +15,8 @@ def only_lan(address):
 
 def test_only_addresses_that_are_still_in_a_pool_are_kept():
     last = LastAddresses()
-    assert last.resolve(OVERWRITTEN, (LAN, WAN), only_lan, {}, {}) == last.kept(WEB) == (LAN,)
+    assert last.resolve(OVERWRITTEN, (LAN, WAN), only_lan, {}, {}) == (LAN,)
+    assert last.kept(WEB) == (LAN,)
 
 
 def test_with_nothing_to_keep_the_status_counts():

@@ -135,7 +135,8 @@ def test_a_second_address_that_nobody_announces_is_named():
 def test_unused_next_hops_are_mentioned_for_a_service_with_a_route(addresses, told):
     made = cluster(WITH_HOP)
     made.set_dialect(Order.CURRENT, serving_alike=False, maintenance=False, cause="older")
-    assert any("next hops are not used" in each for each in notes(serve(made, addresses))) is told
+    serve(made, addresses)
+    assert any("next hops are not used" in each for each in notes(made)) is told
 
 
 def test_an_owner_in_maintenance_is_named_for_the_second_address_too():

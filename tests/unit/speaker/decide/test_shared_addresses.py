@@ -122,7 +122,7 @@ RULES = (
 def test_every_rule_holds_after_every_change():
     first = chosen_seed()
     for seed in range(first, first + CLUSTERS):
-        for cluster in Sharing(seed).states(CHANGES):
+        for cluster in Sharing(seed).play(CHANGES):
             for rule in RULES:
                 rule(cluster, SHARED)
                 rule(cluster, OTHER)

@@ -162,7 +162,8 @@ class Partitioned(Cluster):
                 if hears and pair in self._ring_dead:
                     self._ring_dead.remove(pair)
                     machine.core.member_changed(view(other, "", ALIVE, meta=self.meta), self.now)
-                silent_s = self.now - self._reached.setdefault(pair, self.now)
+                reached_at = self._reached.setdefault(pair, self.now)
+                silent_s = self.now - reached_at
                 overdue = silent_s > self.ring_s.get(pair, RING_S) - STEP_S / 2
                 if pair not in self._ring_dead and (other in self.hung or overdue):
                     self._ring_dead.add(pair)

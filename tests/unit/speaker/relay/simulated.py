@@ -382,7 +382,9 @@ class Cluster:
     def _probe(self, sender, probe):
         self.probes["SYN" if probe.endpoint else probe.kind] += 1
         host = self._hosts.get(probe.address)
-        if host is None or not host.powered or self.lost(sender.name, probe):
+        if host is None or not host.powered:
+            return
+        if self.lost(sender.name, probe):
             return
         if probe.endpoint and not host.has_pods:
             sender.replies.append(probe._replace(refused=True))

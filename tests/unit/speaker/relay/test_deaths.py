@@ -264,7 +264,7 @@ def limit_pings(cluster, name, gap_s):
     """The node answers one echo in `gap_s`. Proofs and SYNs do not pass its input firewall."""
     next_at = [cluster.now]
 
-    def lost(sender, probe):
+    def apply_limit(sender, probe):
         if probe.kind is not Kind.ECHO or not pings_to(name)(sender, probe):
             return False
         if cluster.now < next_at[0]:
@@ -272,7 +272,7 @@ def limit_pings(cluster, name, gap_s):
         next_at[0] = cluster.now + gap_s
         return False
 
-    cluster.lost = lost
+    cluster.lost = apply_limit
 
 
 @pytest.mark.parametrize("gap_s", [0.2, 1, 100])
@@ -330,12 +330,12 @@ def test_one_endpoint_of_three_is_enough_and_the_others_are_left_alone(open_one)
     cluster.start_all()
     tried = []
 
-    def lost(_, probe):
+    def note_and_lose(_, probe):
         if probe.endpoint is not None and probe.endpoint not in tried:
             tried.append(probe.endpoint)
         return probe.endpoint not in tried[open_one : open_one + 1]
 
-    cluster.lost = lost
+    cluster.lost = note_and_lose
     cluster.report("n2", DEAD)
     cluster.run(5)
     assert len(tried) == open_one + 1

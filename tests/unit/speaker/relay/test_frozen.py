@@ -51,7 +51,8 @@ def test_a_node_stays_unless_its_responder_is_known_to_be_silent(answer):
 
 def test_one_answer_outweighs_lost_probes():
     cluster = Freezing().lose(2.5)
-    for cluster.answer, seconds in (WireAnswer.ANSWERED, 1), (WireAnswer.SILENT, 20):
+    for answer, seconds in (WireAnswer.ANSWERED, 1), (WireAnswer.SILENT, 20):
+        cluster.answer = answer
         cluster.run(seconds)
     assert cluster.relays
 

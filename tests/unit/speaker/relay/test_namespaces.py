@@ -40,13 +40,13 @@ def lose_n2(cluster, *answering):
     """
     tried = []
 
-    def lost(_, probe):
+    def note_and_lose(_, probe):
         if probe.endpoint is None:
             return probe.address[-1] == 2
         tried.append(ip_address(probe.endpoint.address))
         return tried[-1] not in answering
 
-    cluster.lost = lost
+    cluster.lost = note_and_lose
     cluster.report("n2", DEAD)
     return tried
 

@@ -64,22 +64,27 @@ ENDED = {"deleted", "probed", "reset"}
 
 def test_a_pause_of_three_seconds_ends_no_connection():
     cluster = Watched().cut()
-    assert cluster.run_and_read(0) == cluster.run_and_read(2.6) == SPARED
-    assert cluster.heal().run_and_read(0.1) == cluster.run_and_read(1.8) == {"relays", "holds"}
-    assert cluster.run_and_read(0.7) == cluster.run_and_read(200) == {"relays"}
+    assert cluster.run_and_read(0) == SPARED
+    assert cluster.run_and_read(2.6) == SPARED
+    assert cluster.heal().run_and_read(0.1) == {"relays", "holds"}
+    assert cluster.run_and_read(1.8) == {"relays", "holds"}
+    assert cluster.run_and_read(0.7) == {"relays"}
+    assert cluster.run_and_read(200) == {"relays"}
 
 
 def test_a_death_ends_all_connections_after_five_seconds():
     cluster = Watched().cut()
     assert cluster.run_and_read(4.45) == SPARED
-    assert cluster.run_and_read(0.25) == cluster.run_and_read(600) == {"avoids", "drops", "rejects", *ENDED}
+    assert cluster.run_and_read(0.25) == {"avoids", "drops", "rejects", *ENDED}
+    assert cluster.run_and_read(600) == {"avoids", "drops", "rejects", *ENDED}
 
 
 def test_a_freeze_ends_only_the_connections_through_the_node_once_kubernetes_has_noticed():
     cluster = Watched().lose(45, ready="True")
     cluster.set_ready("Unknown")
     assert cluster.run_and_read(4.4) == {"relays"}
-    assert cluster.run_and_read(0.4) == cluster.run_and_read(200) == {"probed"}
+    assert cluster.run_and_read(0.4) == {"probed"}
+    assert cluster.run_and_read(200) == {"probed"}
 
 
 @pytest.mark.parametrize("state", [DEAD, LEFT])
@@ -95,7 +100,8 @@ def test_nothing_is_held_for_a_node_that_shuts_down():
     cluster.report("n3", LEFT)
     cluster.run(1)
     cluster.sides = {"n3": 1}
-    assert cluster.run_and_read(1) == cluster.run_and_read(4) == {"avoids", "drops"}
+    assert cluster.run_and_read(1) == {"avoids", "drops"}
+    assert cluster.run_and_read(4) == {"avoids", "drops"}
     assert cluster.run_and_read(1) >= ENDED
 
 
@@ -181,23 +187,24 @@ def test_old_pods_are_avoided_through_the_boot_and_for_two_minutes_after_the_spe
     cluster.refuses = refuses
     seen = []
     cluster.after_commit = lambda: seen.append(cluster.kernel.dropped)
-    assert (
-        cluster.run_and_read_avoided(boot_s) == cluster.start_speaker().run_and_read_avoided(119.9) == {POD}
-    )
+    assert cluster.run_and_read_avoided(boot_s) == {POD}
+    assert cluster.start_speaker().run_and_read_avoided(119.9) == {POD}
     assert ("n3" in members(cluster), all(seen)) == (True, True)
     assert not cluster.run_and_read_avoided(0.1001)
 
 
 def test_the_wait_for_a_speaker_ends_after_five_minutes():
     cluster = Rebooted()
-    assert (cluster.run_and_read_avoided(289), cluster.run_and_read_avoided(11)) == ({POD}, set())
+    assert cluster.run_and_read_avoided(289) == {POD}
+    assert cluster.run_and_read_avoided(11) == set()
 
 
 @pytest.mark.parametrize("new", [[], [POD + 256]])
 def test_a_removed_pod_stays_avoided_for_a_stale_kube_proxy_and_a_new_one_is_not(new):
     cluster = Rebooted().start_speaker()
     cluster.list_pods(*new)
-    assert cluster.run_and_read_avoided() == cluster.run_and_read_avoided(119) == {POD}
+    assert cluster.run_and_read_avoided() == {POD}
+    assert cluster.run_and_read_avoided(119) == {POD}
     assert not cluster.run_and_read_avoided(2)
 
 
@@ -218,7 +225,8 @@ def test_a_pod_that_was_listed_throughout_serves_once_it_accepts_a_syn(pod):
     cluster = Rebooted(pods=(pod, POD + 256))
     assert cluster.run_and_read_avoided(20) == {pod, POD + 256}
     cluster.serving.add(pod)
-    assert cluster.run_and_read_avoided(1) == cluster.start_speaker().run_and_read_avoided(60) == {POD + 256}
+    assert cluster.run_and_read_avoided(1) == {POD + 256}
+    assert cluster.start_speaker().run_and_read_avoided(60) == {POD + 256}
 
 
 @pytest.mark.parametrize("open_port", [80, 81, 82, 83])

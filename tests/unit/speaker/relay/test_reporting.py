@@ -20,9 +20,11 @@ NO_RULES = "no iptables or nftables rules of kube-proxy were found"
 def test_an_ip_version_counts_only_if_a_service_has_such_an_address():
     found = Availability("auto")
     found.report(Available(4, "nftables"))
-    assert (found.state, found.take_line()) == ("starting", None)
+    assert found.state == "starting"
+    assert found.take_line() is None
     found.report(Unavailable(6, Reason.NO_KUBE_PROXY))
-    assert (found.state, found.take_line().event) == ("active", "relayActive")
+    assert found.state == "active"
+    assert found.take_line().event == "relayActive"
     found.needed = {4, 6}
     assert (found.state, found.reason) == ("unavailable", f"{NO_RULES} for IPv6")
 
@@ -31,7 +33,8 @@ def test_the_log_names_the_ip_versions_that_use_tee():
     found = Availability("auto")
     found.report(Available(4, "nftables"))
     found.report(Available(6, "nftables", tee=True))
-    assert (found.tee_versions, found.take_line().fields["tee"]) == ((6,), "IPv6")
+    assert found.tee_versions == (6,)
+    assert found.take_line().fields["tee"] == "IPv6"
 
 
 @pytest.mark.parametrize("reason", Reason)
@@ -115,7 +118,7 @@ class Node:
         self.events += [reason] * self.accepts
         return self.accepts
 
-    def count(self, *counts, announcing=False):
+    def feed_counts(self, *counts, announcing=False):
         for count in counts:
             while not self.draining.take_count_request(self.now, in_maintenance=True):
                 self.now += COUNT_S
@@ -127,22 +130,22 @@ class Node:
 
 def test_the_end_of_the_last_connection_is_posted_once_after_two_empty_counts():
     node = Node()
-    assert node.count(0, 7, 3, 0, -1, 0) == ["connectionsOpen"]
-    assert node.count(0, 0, 0) == ["connectionsEnded"]
-    assert node.count(1) == ["connectionsOpen"]
+    assert node.feed_counts(0, 7, 3, 0, -1, 0) == ["connectionsOpen"]
+    assert node.feed_counts(0, 0, 0) == ["connectionsEnded"]
+    assert node.feed_counts(1) == ["connectionsOpen"]
 
 
 def test_a_node_that_still_announces_is_not_called_drained():
-    assert Node().count(0, 0, 0, announcing=True) == []
+    assert Node().feed_counts(0, 0, 0, announcing=True) == []
 
 
 def test_a_dropped_event_is_posted_again_and_the_next_maintenance_starts_afresh():
     node = Node()
     node.accepts = False
-    node.count(0, 0)
+    node.feed_counts(0, 0)
     node.accepts = True
-    assert node.count(0) == ["connectionsEnded"]
+    assert node.feed_counts(0) == ["connectionsEnded"]
     assert not node.draining.take_count_request(node.now, in_maintenance=False)
     node.draining.counted(5, announcing=True)
     assert node.draining.connections is None
-    assert node.count(0, 0) == ["connectionsEnded"]
+    assert node.feed_counts(0, 0) == ["connectionsEnded"]

@@ -41,7 +41,8 @@ def tracker():
     found = Dependencies(view)
 
     def apply(address, case):
-        rule, listed, owners[address], spread, _ = case
+        rule, listed, owner, spread, _ = case
+        owners[address] = owner
         shortlist = Shortlist(rule or LAYER2)
         shortlist.update(frozenset(listed.split()), frozenset())
         found.set_address(address, rule, {shortlist: listed.split()[-1]}, spread)

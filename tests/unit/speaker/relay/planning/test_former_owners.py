@@ -20,7 +20,8 @@ def test_a_former_owner_expires_counted_from_its_latest_move():
     former.forget(ROUTED)
     assert (former.of(VIP), former.of(ROUTED)) == (tuple("acb"), ())
     for now, affected, left in ((0, set(), "acb"), (1, {VIP}, "a"), (2, {VIP}, ""), (3, set(), "")):
-        assert (set(former.expire(now + LINGER_S)), former.of(VIP)) == (affected, tuple(left))
+        assert set(former.expire(now + LINGER_S)) == affected
+        assert former.of(VIP) == tuple(left)
 
 
 def test_only_the_latest_former_owners_that_fit_in_a_group_are_kept():

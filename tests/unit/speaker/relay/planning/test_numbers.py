@@ -32,9 +32,8 @@ def test_after_any_history_each_listed_neighbour_s_number_leads_to_its_first_lin
             names = rng.sample(ALL, rng.randrange(5))
             before = numbers["n9"]
             numbers = origins.node_numbers(["n9", *names])
-            assert (OwnNumber(numbers["n9"]) in rules.apply(table.set_names(names))) == (
-                numbers["n9"] != before
-            )
+            commands = rules.apply(table.set_names(names))
+            assert (OwnNumber(numbers["n9"]) in commands) == (numbers["n9"] != before)
         else:
             chosen = rng.sample([LINK, LINK6, Link(9, 4)], 2)
             links = {link: proven(rng.sample(ALL, 3), [link], link.interface)[link] for link in chosen}

@@ -295,7 +295,9 @@ def test_a_finished_map_is_committed_before_all_services_are_read():
     assert settle_and_list_commits(bench, BucketMap) == [Commit]
     bench.planner.maps_wait = False
     bench.planner.touch(bench.view.in_use())
-    assert kinds(bench.step() + bench.step()) == [BucketMap, Commit]
+    commands = bench.step()
+    commands += bench.step()
+    assert kinds(commands) == [BucketMap, Commit]
 
 
 @pytest.mark.usefixtures("short_steps")

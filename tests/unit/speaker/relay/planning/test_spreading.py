@@ -40,7 +40,9 @@ class Maps(SpreadPlanner):
         commands = self.rules.apply(self.take_commands())
         assert pending or not (commands or finished)
         assert finished or not any(each.hops for each in commands if isinstance(each, BucketMap))
-        return commands + (self.work() if self.pending and allowed == sys.maxsize else [])
+        if self.pending and allowed == sys.maxsize:
+            commands += self.work()
+        return commands
 
     def entry(self, address, link=LINK):
         return self.rules.entries[SpreadAddress, (link.interface, address.packed)]

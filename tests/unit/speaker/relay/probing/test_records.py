@@ -48,7 +48,8 @@ def test_the_earliest_boot_sets_the_deadline():
 def test_a_freeze_takes_two_missed_probes_and_holds_no_packets(misses, frozen):
     network = Network(node_object=lambda _: WITHOUT_KUBELET).run(1)
     network.report(DEAD, "n1")
-    assert (network.run(1).results.in_grace, network.results.awaited) == ({"n1"}, set())
+    network.run(1)
+    assert (network.results.in_grace, network.results.awaited) == ({"n1"}, set())
     for _ in range(misses):
         network.probes.records.responder_probed("n1", WireAnswer.SILENT)
     assert network.run(GRACE_S).results.frozen == frozen

@@ -136,10 +136,8 @@ def test_a_foreign_member_is_probed_and_never_assumed_to_relay():
     for foreign in True, False:
         selection.set_foreign(name, foreign=foreign)
         network.report(ALIVE, name)
-        assert (name in network.run(3 * STEADY_S).probed, selection.is_assumed(name)) == (
-            foreign,
-            not foreign,
-        )
+        network.run(3 * STEADY_S)
+        assert (name in network.probed, selection.is_assumed(name)) == (foreign, not foreign)
 
 
 def test_speakers_outside_the_ring_are_assumed_to_relay_for_the_time_of_a_restart():
@@ -316,4 +314,5 @@ def test_a_fresh_majority_takes_one_ping_to_each_node_of_the_sample():
     network.need_briefly(*network.idle)
     assert not network.run(1).probes.records.has_majority(network.now)
     network.probes.ping_all(network.now)
-    assert (len(network.record(0).sent), network.probes.records.has_majority(network.now)) == (SAMPLE, True)
+    network.record(0)
+    assert (len(network.sent), network.probes.records.has_majority(network.now)) == (SAMPLE, True)

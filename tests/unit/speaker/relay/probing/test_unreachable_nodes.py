@@ -98,7 +98,8 @@ def test_the_grace_period_of_a_returning_node(away_s, relays, left_s):
     network = Network(links=DUAL if relays else ROUTED).run(1).cut("n1").run(away_s)
     network.lost.clear()
     network.report(ALIVE, "n1")
-    assert left_s <= network.until(lambda: not network.results.in_grace) <= left_s + SILENT_S
+    waited_s = network.until(lambda: not network.results.in_grace)
+    assert left_s <= waited_s <= left_s + SILENT_S
 
 
 def test_a_node_that_fails_again_at_the_end_of_its_grace_period_gets_another():
@@ -218,7 +219,8 @@ def test_only_a_growing_count_of_held_packets_ends_the_wait_of_the_last_node():
     held = HeldPackets(network.probes.records)
     for count in 10, 20:
         network.cut("n1").run(1)
-        assert (held.handle_timer(network.now), held.next_deadline()) == ([], None)
+        assert held.handle_timer(network.now) == []
+        assert held.next_deadline() is None
         held.receive(count - 1, network.now)
         network.cut(*network.names).run(1)
         for grows in False, True:
@@ -227,9 +229,12 @@ def test_only_a_growing_count_of_held_packets_ends_the_wait_of_the_last_node():
                 assert held.handle_timer(network.now)
                 assert not held.handle_timer(network.now)
                 held.receive(count + grows, network.now)
-                assert held.next_deadline() == network.run(SILENT_S).now
+                deadline = held.next_deadline()
+                network.run(SILENT_S)
+                assert deadline == network.now
             assert bool(network.run(2 * SILENT_S).results.awaited) != grows
-        assert (held.handle_timer(network.now), held.next_deadline()) == ([], None)
+        assert held.handle_timer(network.now) == []
+        assert held.next_deadline() is None
         network.lost.clear()
         network.report(ALIVE, *network.names)
         network.run(1)
