@@ -165,5 +165,6 @@ def imitate(system: str) -> None:
 
 
 if __name__ == "__main__":
-    imitate(sys.argv.pop(1))
+    imitate(sys.argv[1])
+    del sys.argv[1]
     runpy.run_module("vipring", run_name="__main__")

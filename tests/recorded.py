@@ -83,6 +83,7 @@ def pytest_runtest_call(item: pytest.Function) -> Generator[None]:
 
 @functools.cache
 def _read(path: Path) -> dict[str, list[str]]:
+    """The outputs by test. The result is cached, and --record changes it in place."""
     parts = re.split(r"^=== (.*)\n", path.read_text("utf-8") if path.exists() else "", flags=re.MULTILINE)
     return {name: text.splitlines() for name, text in zip(parts[1::2], parts[2::2], strict=True)}
 

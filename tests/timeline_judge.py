@@ -72,15 +72,15 @@ class Judge:
         self.blind += truth.unnoticed
         self.counts = Counter()
 
-    def problems(self):
-        """One line for each difference. It begins with its kind."""
+    def compare(self):
+        """Add to `counts`, and yield one line for each difference. It begins with its kind."""
         periods = {each["address"]: each["periods"] for each in self.timeline["addresses"]}
         for address in sorted({*self.truth.owners, *periods}):
             frames = [each for each in self.truth.frames if each.address == address]
             moves = [each for each in self.timeline["moves"] if each["address"] == address and each["to"]]
-            yield from self._missing(frames, moves)
+            yield from self._compare_frames(frames, moves)
             for move in moves:
-                yield from (f"{kind}: {move}" for kind in self._wrong(move, frames, moves))
+                yield from (f"{kind}: {move}" for kind in self._compare_move(move, frames, moves))
             shown = periods[address][-1]["owners"] if periods.get(address) else ()
             if list(shown or ()) != self.truth.owners.get(address):
                 yield f"wrong owner in the end: {shown} for {address}"
@@ -153,7 +153,7 @@ class Judge:
     def _unwitnessed(self, start, end):
         return any(since - self.within_s <= end and start <= until for since, until in self.blind)
 
-    def _missing(self, frames, moves):
+    def _compare_frames(self, frames, moves):
         """The timeline follows each change of the announcer. Of a contest, only its result is compared."""
         heard = [each for each in frames if each.arrives]
         for frame in [*heard[:1], *(new for old, new in pairwise(heard) if old.node != new.node)]:
@@ -170,7 +170,7 @@ class Judge:
                 if [each["to"] for each in moves if each["at"] <= frame.at + wait_s][-1:] != [frame.node]:
                     yield f"missing: {frame}"
 
-    def _wrong(self, move, frames, moves):
+    def _compare_move(self, move, frames, moves):
         at, node = move["at"], move["to"]
         ahead_s = TWO_OWNERS_S if move["cause"] == "twoOwners" else self.within_s
         own = [each.at - at for each in frames if each.node == node]

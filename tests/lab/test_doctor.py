@@ -135,8 +135,8 @@ async def test_before_an_installation(bare):
     assert (said.code, "NotInstalled" in said.text) == (2, True)
 
 
-async def as_user(lab, name, *rules):
-    """A kubeconfig of a service account with these rights."""
+async def create_user(lab, name, *rules):
+    """Create a service account with these rights, and return its kubeconfig."""
     account = {"kind": "ServiceAccount", "name": name, "namespace": "default"}
     rbac = {"apiVersion": "rbac.authorization.k8s.io/v1", "metadata": {"name": name}}
     role = {"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": name}
@@ -157,7 +157,7 @@ async def as_user(lab, name, *rules):
 
 
 async def test_a_healthy_lab_gets_one_line_and_is_not_changed(lab, tmp_path):
-    kubeconfig = await as_user(lab, "almighty", {"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]})
+    kubeconfig = await create_user(lab, "almighty", {"apiGroups": ["*"], "resources": ["*"], "verbs": ["*"]})
     await healthy(lab)
     said = await doctor(lab, kubeconfig=kubeconfig)
     assert said == (0, "All is well: 3 of 3 addresses announced, 3 of 3 speakers ready.\n", "")
@@ -177,7 +177,8 @@ async def test_what_the_user_may_not_read_is_said_to_be_unchecked(lab):
         "verbs": ["get", "list"],
     }
     await healthy(lab)
-    said = await doctor(lab, kubeconfig=await as_user(lab, "humble", rule))
+    kubeconfig = await create_user(lab, "humble", rule)
+    said = await doctor(lab, kubeconfig=kubeconfig)
     assert said.text.startswith("There is no error or warning, but not everything was checked.\n")
     for check in (
         "other load balancers",
@@ -235,7 +236,7 @@ async def test_a_rolling_update_raises_no_error(lab):
     await lab.api.patch(SPEAKERS, {"spec": {"updateStrategy": strategy, "template": template}}, msgspec.Raw)
     await lab.api.patch(CONTROLLERS, {"spec": {"template": template}}, msgspec.Raw)
 
-    async def look():
+    async def record_findings():
         """Returns how many speakers are new."""
         said = await doctor(lab, "--json")
         seen.append((said.code, json.loads(said.text)["findings"]))
@@ -243,9 +244,9 @@ async def test_a_rolling_update_raises_no_error(lab):
         return len({pod.metadata.name for pod in (await stage.speaker_pods()).values()} - old)
 
     # The speakers start one after the other, while doctor competes for the CPU. So each has its own deadline.
-    await eventually(look, lambda new: new >= 2, pause_s=0)
-    await eventually(look, lambda new: new == 3, pause_s=0)
-    await eventually(look, lambda _: not seen[-1][1], pause_s=0)
+    await eventually(record_findings, lambda new: new >= 2, pause_s=0)
+    await eventually(record_findings, lambda new: new == 3, pause_s=0)
+    await eventually(record_findings, lambda _: not seen[-1][1], pause_s=0)
     everything = [each for _, all_ in seen for each in all_]
     print(f"{len(seen)} looks")
     faults = [each for each in everything if each["severity"] != "note"]

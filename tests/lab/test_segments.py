@@ -58,7 +58,7 @@ async def all_announced(stage: Stage, *, but: str = "") -> None:
 async def test_a_segment_that_is_dead_for_all_takes_no_address_of_another_with_it() -> None:
     async with Lab(3, settings=LabSettings(internal_network="mgmt", ipv6=False)) as lab:
         stage = Stage(lab)
-        await installed(stage, install.documents(install.vipring()))
+        await install_and_wait(stage, install.documents(install.vipring()))
 
         async def left_alone() -> bool:
             seen = (await vips(stage))[DATA].values()
@@ -88,8 +88,8 @@ async def test_beside_a_speaker_of_the_release_every_address_has_one_owner() -> 
         for node in stage.nodes:
             which = {"metadata": {"labels": {"release": "old" if node == "n3" else "new"}}}
             await lab.api.patch(f"/api/v1/nodes/{node}", which, msgspec.Raw)
-        await installed(
-            stage, [*map(only_there, install.documents(install.vipring())), only_there(*old, on="old")]
+        await install_and_wait(
+            stage, [*map(restrict, install.documents(install.vipring())), restrict(*old, on="old")]
         )
         await lab.disconnect("n1")
         await all_announced(stage, but="n1")
@@ -98,8 +98,8 @@ async def test_beside_a_speaker_of_the_release_every_address_has_one_owner() -> 
         await all_announced(stage)
 
 
-def only_there(document: dict[str, Any], on: str = "new") -> dict[str, Any]:
-    """A DaemonSet for the nodes with this label alone."""
+def restrict(document: dict[str, Any], on: str = "new") -> dict[str, Any]:
+    """Restrict a DaemonSet to the nodes with this label, and return it."""
     if document["kind"] == "DaemonSet":
         document["metadata"]["name"] += f"-{on}"
         template = document["spec"]["template"]
@@ -109,7 +109,7 @@ def only_there(document: dict[str, Any], on: str = "new") -> dict[str, Any]:
     return document
 
 
-async def installed(stage: Stage, manifest: list[dict[str, Any]]) -> None:
+async def install_and_wait(stage: Stage, manifest: list[dict[str, Any]]) -> None:
     """An address on each network, announced."""
     lab = stage.lab
     await lab.apply(install.manifest("namespace.yaml"))

@@ -126,7 +126,7 @@ async def test_no_move_is_missing_or_invented():
     truth = Truth(frames, [(death, dead, 30.0)], {address: [node] for address, node in owners.items()})
     # One speaker has witnessed everything, so no period is an excuse.
     judge = Judge({**told, "unwitnessed": []}, truth, WITHIN_S)
-    assert not list(judge.problems())
+    assert not list(judge.compare())
     print(judge.counts)
     lost = list(owners.values()).count(dead)
     assert judge.counts["compared"] >= len(SERVICES) + 3 * lost

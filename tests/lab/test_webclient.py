@@ -96,7 +96,7 @@ def test_a_patient_client_repeats_a_request_on_a_lost_connection_and_waits_for_a
             if not self.close_connection:
                 super().do_GET()
 
-    async def both_recovered():
+    async def release_and_check_recovery():
         seen = msgspec.json.Decoder(Request).decode_lines(path.read_bytes().rpartition(b"\n")[0])
         if any(one.client == "late" and one.waited is None for one in seen):
             released.set()
@@ -111,5 +111,5 @@ def test_a_patient_client_repeats_a_request_on_a_lost_connection_and_waits_for_a
         clients = [{"name": "kept", "keep": True, **common}, {"name": "late", "host": "late.test", **common}]
         command = [sys.executable, "-I", "-S", webclient.__file__, str(path), json.dumps(clients)]
         stack.callback(stack.enter_context(subprocess.Popen(command)).kill)
-        seen = anyio.run(wait, both_recovered, 60)
+        seen = anyio.run(wait, release_and_check_recovery, 60)
     assert not [one for one in seen if one.waited is not None and one.outcome]

@@ -41,7 +41,8 @@ def observe(history, links, address, named):
     request = wire.encode(
         Said(BROADCAST, CLIENT, REQUEST, CLIENT, (address - 1).packed, bytes(6), address.packed)
     )
-    answering = [index for index in names if core.receive_frame(index, request, now=now)]
+    replies = {index: core.receive_frame(index, request, now=now) for index in names}
+    answering = [index for index, reply in replies.items() if reply]
     home = core._neighbours.selection.home(address.packed)
     return [{names[index] for index in each} for each in (answering, announcing, home)]
 

@@ -169,7 +169,8 @@ def test_after_any_history_a_pool_has_lost_no_free_address():
             history.rng.choice([allocator.stop_keeping, history.remove])(name)
         for (home, inside), version in product(history.pools.items(), [4, 6]):
             free = [at for at in inside if at.version == version and at not in history.taken()]
-            assert [allocator.allocate(str(at), version, Terms(), home) for at in free] == free
+            for at in free:
+                assert allocator.allocate(str(at), version, Terms(), home) == at
             assert not allocator.has_room("last", home, version, Terms())
 
 

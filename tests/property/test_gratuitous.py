@@ -45,7 +45,8 @@ class Schedule(RuleBasedStateMachine):
     def stall(self, seconds: float) -> None:
         self.now += seconds
         self.core.skip_overdue(self.now)
-        assert all(self.started[key] + LAST_S >= self.now for key in self.take()), "nothing overdue"
+        taken = self.take()
+        assert all(self.started[key] + LAST_S >= self.now for key in taken), "nothing overdue"
 
     @rule(seconds=st.floats(0.0, 1.0))
     def run(self, seconds: float) -> None:

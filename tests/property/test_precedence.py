@@ -37,7 +37,7 @@ def addresses(cluster):
     return {name: cluster.ips(name) for name in cluster.services}
 
 
-def without_pool(cluster, *others):
+def remove_pool(cluster, *others):
     cluster.apply(resources(*others))
     cluster.run_and_read_ips(GRACE_S)
     return cluster
@@ -71,7 +71,7 @@ def test_a_pool_that_leaves_and_returns_changes_no_address():
         before = addresses(cluster)
         # Only its IPv6 range may leave.
         left = rng.choice([[], [], [pool("a", "198.18.1.0/29")]])
-        without_pool(cluster, *left)
+        remove_pool(cluster, *left)
         assert {ip for each in addresses(cluster).values() for ip in each} <= set(FOURS if left else ()), run
         cluster.put(
             created(0, "greedy", rng.choice([ip for each in before.values() for ip in each]), make=dual)
@@ -83,7 +83,7 @@ def test_a_pool_that_leaves_and_returns_changes_no_address():
 
 
 def test_its_own_request_outranks_a_former_address_but_not_that_of_another():
-    cluster = without_pool(Cluster(resources(POOL), created(1, "a"), created(2, "b"), created(3, "web")))
+    cluster = remove_pool(Cluster(resources(POOL), created(1, "a"), created(2, "b"), created(3, "web")))
     cluster.put(patched(cluster.services["a"], [], {IPS: FOURS[2]}))
     cluster.put(patched(cluster.services["b"], [], {IPS: FOURS[5]}))
     cluster.apply(resources(POOL))
@@ -91,9 +91,10 @@ def test_its_own_request_outranks_a_former_address_but_not_that_of_another():
 
 
 def test_a_service_that_another_pool_has_served_stays_there():
-    cluster = without_pool(Cluster(resources(POOL), service()))
+    cluster = remove_pool(Cluster(resources(POOL), service()))
     assert cluster.apply(resources(OTHER)) == []
-    assert cluster.run_and_read_ips(GRACE_S) == cluster.apply(resources(POOL, OTHER)) == ["198.18.2.0"]
+    assert cluster.run_and_read_ips(GRACE_S) == ["198.18.2.0"]
+    assert cluster.apply(resources(POOL, OTHER)) == ["198.18.2.0"]
     assert FORMER not in cluster.services["web"].metadata.annotations
 
 
@@ -135,7 +136,7 @@ def test_a_request_that_cannot_be_met_blocks_no_address():
 
 
 def test_a_new_request_for_one_family_leaves_the_former_address_of_the_other():
-    cluster = without_pool(Cluster(resources(POOL), created(2, "web", make=dual)))
+    cluster = remove_pool(Cluster(resources(POOL), created(2, "web", make=dual)))
     cluster.put(patched(cluster.services["web"], [], {IPS: SIXES[5]}))
     cluster.put(created(1, "greedy", FOURS[0]))
     assert cluster.apply(resources(POOL)) == [FOURS[0], SIXES[5]]

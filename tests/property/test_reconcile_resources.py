@@ -125,7 +125,8 @@ class World:
 
     def delete(self) -> None:
         if self.objects:
-            self.late.append(self.objects.pop(self.rng.choice(sorted(self.objects))).metadata.key)
+            deleted = self.objects.pop(self.rng.choice(sorted(self.objects)))
+            self.late.append(deleted.metadata.key)
 
     def deliver(self) -> None:
         for _ in range(min(self.rng.randint(1, 4), len(self.late))):

@@ -203,6 +203,7 @@ def test_a_rollout_leaves_no_former_owner(label):
     spec = Spec(["n1"], "Local", label)
     cluster = cluster_of(8, spec)
     new = ["n2", "n3", "n4", "n5"]
-    for spec.hosts in ([endpoint("n1", ready=False)], new):
+    for hosts in ([endpoint("n1", ready=False)], new):
+        spec.hosts = hosts
         apply(cluster, spec)
     assert sorted(members(cluster)) == new

@@ -55,7 +55,10 @@ def test_a_shortlist_always_has_the_group():
             removed = before - nodes
             assert shortlist.leaving(nodes) == rule.candidates_among(removed) | (removed & set(former)), SEED
             uncounted = rng.choice([uncounted, uncounted, frozenset(), some(40)])
-            if rng.random() < 0.5 or not shortlist.try_removal(nodes, uncounted):
+            done = False
+            if rng.random() >= 0.5:
+                done = shortlist.try_removal(nodes, uncounted)
+            if not done:
                 shortlist.update(nodes, uncounted)
             admitted = nodes if rule.nodes is None else nodes & rule.nodes
             present = [node for node in former if node in nodes]

@@ -130,7 +130,8 @@ def played(seed, *, intruder):
             if intruder and rng.random() < 0.3:
                 story.intrude(rng)
             story.run(STEP_S)
-            yield story.now, story.take_observations()
+            observations = story.take_observations()
+            yield story.now, observations
 
 
 @pytest.mark.heavy

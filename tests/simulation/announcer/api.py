@@ -155,14 +155,14 @@ class Api:
         self._truth.take(0.0)
         self._rankings.clear()
 
-    def look(self, decider: Decider) -> None:
-        """A speaker's first look at everything."""
+    def feed(self, decider: Decider) -> None:
+        """Tell a speaker everything, as its first lists do."""
         decider.set_config(CONFIG)
         for change in self._there.values():
             change.apply(decider)
 
     def ranking(self, address: Address) -> tuple[str, ...]:
-        """Who may own an address, best first, were all members alive."""
+        """Who may own an address, best first, were all members alive. It is cached until the next change."""
         if address not in self._rankings:
             known = address in self._truth.addresses()
             self._rankings[address] = self._order(address) if known else ()

@@ -135,7 +135,10 @@ class Clients:
         if any(node.side for node in away):
             self._taking.clear()
             self.cut = segment.now
-        self._unaware = {web.address for web in self._webs() if self._is_unaware(web.address)}
+        self._unaware = set()
+        for web in self._webs():
+            if self._probe_for_unaware_owner(web.address):
+                self._unaware.add(web.address)
         if not any(node.up and not node.stalled for node in segment.nodes if node not in away):
             # Also where only the data paths are dead.
             self.cut = segment.now
@@ -164,8 +167,9 @@ class Clients:
         """
         self.replugged = self._segment.now
         for since in (self._missed, self._unserved):
-            for of in [of for of in since if node.answers(of[1])]:
-                del since[of]
+            for of in list(since):
+                if node.probe(of[1]):
+                    del since[of]
 
     def links_count_again(self) -> None:
         """A node has its links back.
@@ -187,34 +191,34 @@ class Clients:
     def _of(self, addresses: Iterable[Vip]) -> set[Of]:
         return {(host.name, address) for host in self._lan.hosts for address in addresses}
 
-    def _is_unaware(self, address: Vip) -> bool:
+    def _probe_for_unaware_owner(self, address: Vip) -> bool:
         misses, seconds = GATEWAY_SILENT
-        return any(
-            self._is_away(node)
-            and node.answers(address)
-            and (len(asked) < misses or self._segment.now - asked[0] < seconds)
-            for node in self._segment.nodes
-            for asked in (node.ports[self._lan.number].asked_gateway,)
-        )
+        for node in filter(self._is_away, self._segment.nodes):
+            answers = node.probe(address)
+            asked = node.ports[self._lan.number].asked_gateway
+            if answers and (len(asked) < misses or self._segment.now - asked[0] < seconds):
+                return True
+        return False
 
     def _send(self, host: Host, web: Web, may_want: Callable[[Web], bool]) -> None:
         segment = self._segment
         address = web.address
-        took = segment.datagram(host, address)
+        took = segment.send_datagram(host, address)
         of = (host.name, address)
-        served = isinstance(took, Node) and took.answers(address)
+        served = False
+        if isinstance(took, Node):
+            served = took.probe(address)
         if served:
             self._astray.discard(of)
         astray = self._waits or of in self._astray
-        if isinstance(took, Node) and not astray and (served or segment.owners(address)):
-            # While nobody announces it no host can know better.
-            self._take(address, took)
+        if isinstance(took, Node) and not astray:
+            self._take_if_announced(address, took, served=served)
         if served or not host.there or self._lan.outage or took == HOST_MAC or astray:
             # A host that answers everything and was first holds the entry for as long as it proves itself.
             self._unserved.pop(of, None)
             self._missed.pop(of, None)
             return
-        owners = segment.owners(address)
+        owners = segment.probe_owners(address)
         known = self._owners.get(address)
         if known is None or known[0] != owners:
             known = (owners, segment.now)
@@ -222,11 +226,13 @@ class Clients:
         if not owners:
             self._missed.pop(of, None)
         else:
-            self._judge_missed(host, address, max(self._missed.setdefault(of, segment.now), known[1]))
+            since = self._missed.setdefault(of, segment.now)
+            self._judge_missed(host, address, max(since, known[1]))
         if not may_want(web):
             self._unserved.pop(of, None)
         else:
-            self._judge_unserved(host, address, self._unserved.setdefault(of, segment.now))
+            since = self._unserved.setdefault(of, segment.now)
+            self._judge_unserved(host, address, since)
 
     def _judge_missed(self, host: Host, address: Vip, since: float) -> None:
         now = self._segment.now
@@ -234,7 +240,7 @@ class Clients:
         self.worst_missed = max(self.worst_missed, lasts)
         bound = self._learns_s(host, address)
         if lasts > bound:
-            owners = " and ".join(self._segment.owners(address))
+            owners = " and ".join(self._segment.probe_owners(address))
             raise BrokenPromiseError(
                 f"the {host.name} host sends to {address} for {lasts:.2f} s without reaching {owners}:"
                 f" it has {self.entry(host, address)}"
@@ -274,6 +280,14 @@ class Clients:
             return 0.0
         return (2 if self._lossy else 1) * ASKED_S
 
+    def _take_if_announced(self, address: Vip, node: Node, *, served: bool) -> None:
+        """While nobody announces an address no host can know better."""
+        announced = served
+        if not served:
+            announced = bool(self._segment.probe_owners(address))
+        if announced:
+            self._take(address, node)
+
     def _take(self, address: Vip, node: Node) -> None:
         """A node takes a datagram; two that do so by turns for too long are two owners to the clients."""
         now = self._segment.now
@@ -302,7 +316,7 @@ class Clients:
         segment = self._segment
         macs = {node.name: node.ports[self._lan.number].view.mac for node in segment.nodes}
         for web in self._webs():
-            wanted = [macs[name] for name in segment.owners(web.address)]
+            wanted = [macs[name] for name in segment.probe_owners(web.address)]
             for host in self._lan.hosts if wanted else ():
                 entry = host.table.entry(web.address.packed)
                 mac = entry.mac if entry is not None else b""

@@ -138,7 +138,7 @@ class Trial:
             # A link that came and went more than once may not count yet.
             able = {node.name for node in segment.nodes if node.serves(web.lan) or not node.waits()}
             wanted = [name for name in segment.api.ranking(web.address) if name in able][:1]
-            owners = segment.owners(web.address)
+            owners = segment.probe_owners(web.address)
             if owners != wanted:
                 raise BrokenPromiseError(f"in the end {owners} answer for {web.address}, not {wanted}")
         for clients in self.clients.values():
@@ -160,7 +160,11 @@ class Trial:
     def _meet(self, node: Node, life: object) -> None:
         """A speaker that starts learns of the others and they of it."""
         self._refresh(self._verdict_s())
-        self.segment.at(START_S, lambda: node.think(node.join) if node.life is life else None)
+        self.segment.at(START_S, partial(self._join, node, life))
+
+    def _join(self, node: Node, life: object) -> None:
+        if node.life is life:
+            node.think(node.join)
 
     def _reaches(self, node: Node, other: Node | Plain) -> bool:
         return (
@@ -306,7 +310,7 @@ class Trial:
             case _:
                 raise AssertionError(fault.kind)
         if fault.kind == "hang":
-            self.segment.at(LEASE_S, partial(self._given_up, node, node.life))
+            self.segment.at(LEASE_S, partial(self._give_up, node, node.life))
         else:
             self._refresh(verdict)
         lasts = max(fault.lasts, 1.2) if fault.kind == "leave" else fault.lasts
@@ -404,7 +408,7 @@ class Trial:
             self.segment.host_since = None
             self.host_ended = self.segment.now
 
-    def _given_up(self, node: Node, life: object) -> None:
+    def _give_up(self, node: Node, life: object) -> None:
         """A hung speaker's lease is over: nothing of it answers any more, and the ring holds it dead."""
         if node.life is life and node.hung:
             for other in self.segment.nodes:
@@ -425,8 +429,8 @@ class Trial:
                 return
             case "stall":
                 node.resume()
-                if fault.lasts > GAP_S and any(node.answers(web.address) for web in self.segment.api.webs):
-                    raise BrokenPromiseError(f"{node.name} answers after a stall before it has asked")
+                if fault.lasts > GAP_S:
+                    self._judge_silence_after_stall(node)
             case "hang":
                 node.go_on()
             case "cut":
@@ -453,7 +457,7 @@ class Trial:
             lasts = segment.now - since
             self.worst_two = max(self.worst_two, lasts)
             if lasts > (TWO_BURSTS_S if self.bursts else TWO_S) + SAMPLE_S:
-                owners = " and ".join(segment.owners(address))
+                owners = " and ".join(segment.probe_owners(address))
                 raise BrokenPromiseError(f"{owners} answered for {address} for {lasts:.2f} s")
         for address, since in self.lost.items():
             if segment.now - since > KEPT_S:
@@ -481,7 +485,7 @@ class Trial:
         """Note since when what must not last is the case, on the gateway's side where the segment is cut."""
         segment = self.segment
         address = web.address
-        owners = segment.owners(address)
+        owners = segment.probe_owners(address)
         two = len(owners) > 1 and not (self._unknown() or segment.lans[web.lan].outage)
         self._count(self.two, address, holds=two, since=self.whole)
         if owners:
@@ -526,13 +530,20 @@ class Trial:
         if strange == math.inf or node.knew.get(address, math.inf) < strange:
             raise BrokenPromiseError(f"{node.name} holds {address} back for a stranger's sake")
 
+    def _judge_silence_after_stall(self, node: Node) -> None:
+        for web in self.segment.api.webs:
+            if node.probe(web.address):
+                raise BrokenPromiseError(f"{node.name} answers after a stall before it has asked")
+
     def _judge_elections(self, address: Vip) -> None:
         """Nobody elects a plain member, and who knows of nobody who may own an address does not answer for it."""
         for node in self.segment.nodes:
             elected = node.decider.owner(address)
             if elected is not None and elected.startswith("plain"):
                 raise BrokenPromiseError(f"{node.name} elects a plain member for {address}")
-            if elected is None and not (node.hung or node.leaving) and node.answers(address):
+            if elected is not None or node.hung or node.leaving:
+                continue
+            if node.probe(address):
                 raise BrokenPromiseError(f"{node.name} answers for {address}, which nobody may own")
 
     def _can_be_owned(self, web: Web) -> bool:

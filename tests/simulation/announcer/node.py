@@ -181,7 +181,7 @@ class Node:
         self.decider.set_members((), "")
         self.facts = ResponderFacts(pid=0, version=self.segment.wire.version)
         self.ability = Eligibility(JoinTiming().able_again_s, self.decider.others_may_own)
-        self.segment.api.look(self.decider)
+        self.segment.api.feed(self.decider)
         self.knew: dict[Address, float] = {}
         """Since when this node has known of another owner of each address, or was one itself."""
         self.behind = 0
@@ -214,7 +214,7 @@ class Node:
                 self.command(Renew(self.responder.epoch, self.now))
                 if self.facts.lost_links:
                     self.tell_able()
-                self._look()
+                self._tick()
             self.segment.at(RENEW_S, partial(self._renew, life))
 
     def think(self, thought: Callable[[], None]) -> None:
@@ -255,7 +255,7 @@ class Node:
         if changed:
             self._advertise_meta()
 
-    def _look(self) -> None:
+    def _tick(self) -> None:
         if self.ability.tick(self.now):
             self._advertise_meta()
 
@@ -304,9 +304,9 @@ class Node:
             if unused := [ip for ip in decisions.touched if not self.decider.is_elected(ip)]:
                 self.responder.forget_history(unused)
             self.claims.apply_decisions(decisions, self.decider.table, self.decider.owner)
-        self._look()
+        self._tick()
 
-    def asks(self, lan: int, said: Said) -> None:
+    def record_frame(self, lan: int, said: Said) -> None:
         """A frame of this node leaves; it may ask for the gateway, in its own name and not in that of an address."""
         port = self.ports[lan]
         if said.target_ip == gateway_of(lan) and said.sender_ip == port.speaks_from:
@@ -430,8 +430,8 @@ class Node:
             self.tell_able()
             self.segment.note(self.name, event)
 
-    def answers(self, address: Vip) -> bool:
-        """Whether a request that arrives now would be answered.
+    def probe(self, address: Vip) -> bool:
+        """Give the core a request for the address, and return whether it answers.
 
         The core is not asked again before something has reached it. What it does by its clock has woken it up.
         """

@@ -94,9 +94,9 @@ class Segment:
             lan: Lan(
                 lan,
                 (Switch(ageing_s=ageing_s, suppressing=suppressing), Switch(ageing_s=ageing_s)),
-                self._host("gateway", gateway_mac(lan), gateway_of(lan), USUAL),
+                self._create_host("gateway", gateway_mac(lan), gateway_of(lan), USUAL),
                 # The second segment has a gateway alone, so that a schedule takes no longer.
-                *(self._usual_hosts(lan) if lan == first else ()),
+                *(self._create_usual_hosts(lan) if lan == first else ()),
             )
             for lan in numbers
         }
@@ -104,14 +104,14 @@ class Segment:
         for number in range(1, nodes + 1):
             self.nodes.append(Node(self, number, released=number <= released))
 
-    def _usual_hosts(self, lan: int) -> tuple[Host, Host]:
+    def _create_usual_hosts(self, lan: int) -> tuple[Host, Host]:
         usual, brisk = ((NETWORKS[lan].network_address + number).packed for number in (201, 202))
         return (
-            self._host("usual", bytes.fromhex("0200000000e1"), usual, USUAL),
-            self._host("brisk", bytes.fromhex("0200000000e2"), brisk, BRISK),
+            self._create_host("usual", bytes.fromhex("0200000000e1"), usual, USUAL),
+            self._create_host("brisk", bytes.fromhex("0200000000e2"), brisk, BRISK),
         )
 
-    def _host(self, name: str, mac: bytes, address: bytes, times: Times) -> Host:
+    def _create_host(self, name: str, mac: bytes, address: bytes, times: Times) -> Host:
         table = NeighbourTable(mac, address, times, self.rng, by_arp=self.wire.version == 4)
         return Host(name, table, port=self.allocate_port(), every_s=self.rng.uniform(*EVERY_S))
 
@@ -134,7 +134,7 @@ class Segment:
         said = self.wire.parse(frame)
         lan = self.lans[number]
         if isinstance(sender, Node) and isinstance(said, Said):
-            sender.asks(number, said)
+            sender.record_frame(number, said)
             self.sends(sender, said)
             self.sent[sender.name, number].append(self.now)
         if not sender.carries(number) or self.bursts or lan.outage or not isinstance(said, Said):
@@ -203,7 +203,7 @@ class Segment:
         for frame in host.table.take_frames():
             self.send(host, self.wire.encode(frame), number)
 
-    def datagram(self, host: Host, address: Vip) -> bytes | Node | None:
+    def send_datagram(self, host: Host, address: Vip) -> bytes | Node | None:
         """A host sends a datagram. Returns the node whose kernel takes it, whoever announces the address.
 
         The result is a MAC if that is no node's, and None if the datagram gets lost or has to wait.
@@ -255,11 +255,13 @@ class Segment:
         announcing = {signed.name_hash(node.name) for node, state, _ in states if state in ANSWERING}
         return [node.name for node, holder in held if holder not in announcing]
 
-    def owners(self, address: Vip, side: int = 0) -> list[str]:
-        """Whose answers for an address are heard on one side of the cut (0: that of the gateway)."""
+    def probe_owners(self, address: Vip, side: int = 0) -> list[str]:
+        """Probe the nodes on one side of the cut (0: that of the gateway), and return whose answers are heard."""
         number = address.lan
-        return [
-            node.name
-            for node in self.nodes
-            if node.side == side and not node.ports[number].deaf and node.answers(address)
-        ]
+        owners = []
+        for node in self.nodes:
+            if node.side != side or node.ports[number].deaf:
+                continue
+            if node.probe(address):
+                owners.append(node.name)
+        return owners

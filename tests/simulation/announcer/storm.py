@@ -53,8 +53,8 @@ class Speaker(Node):
         for node in self.segment.nodes:
             self.claims.know(node.name)
 
-    def _look(self):
-        super()._look()
+    def _tick(self):
+        super()._tick()
         if self.journal is not None:
             self.journal.tick(self.now)
 
@@ -90,17 +90,19 @@ class Speaker(Node):
                 decisions = self.decider.take(self.now)
                 self.journal.apply_decisions(decisions, self.now)
                 self.claims.apply_decisions(decisions, self.decider.table, self.decider.owner)
-            self._look()
+            self._tick()
 
     def _hear(self, event):
-        if self.journal is not None and (write := self.journaling.handle_event(event, self.now)) is not None:
-            write(self.journal)
+        if self.journal is not None:
+            write = self.journaling.handle_event(event, self.now)
+            if write is not None:
+                write(self.journal)
         super()._hear(event)
         if isinstance(event, Announced):
             self.journal.record_announcement(event.address, event.at)
 
-    def asks(self, lan, said):
-        super().asks(lan, said)
+    def record_frame(self, lan, said):
+        super().record_frame(lan, said)
         for web in self.segment.api.webs:
             if said.sender_ip == said.target_ip == web.address.packed and said.destination == b"\xff" * 6:
                 arrives = self.carries(lan) and not self.side
@@ -144,7 +146,9 @@ class Storm(Trial):
             if polls:
                 segment.at(self._draw((1.0, STORM_S)), self._read_journals)
         segment.run(1.0 + max(fault.at + fault.lasts for fault in self.schedule.faults) + SETTLE_S)
-        self.truth.owners.update({str(web.address): segment.owners(web.address) for web in segment.api.webs})
+        self.truth.owners.update(
+            {str(web.address): segment.probe_owners(web.address) for web in segment.api.webs}
+        )
         return msgspec.to_builtins(merge(self._read_journals(), EPOCH + 1_000.0))
 
     def _change(self, fault):

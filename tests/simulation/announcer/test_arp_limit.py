@@ -49,7 +49,7 @@ class Counted(Trial):
         for web in segment.api.webs:
             able = {node.name for node in segment.nodes if node.serves(web.lan) or not node.waits()}
             wanted = [name for name in segment.api.ranking(web.address) if name in able][:1]
-            assert segment.owners(web.address) == wanted, self.schedule
+            assert segment.probe_owners(web.address) == wanted, self.schedule
         self.most = max(
             bisect_left(times, at + 1) - n for times in segment.sent.values() for n, at in enumerate(times)
         )
@@ -67,7 +67,7 @@ class Counted(Trial):
     def _sample(self):
         segment = self.segment
         for web in segment.api.webs if segment.arp_limit else ():
-            owners = segment.owners(web.address)
+            owners = segment.probe_owners(web.address)
             two = len(owners) > 1 and not (self._unknown() or segment.lans[web.lan].outage)
             self._count(self.two, web.address, holds=two, since=self.whole)
             self._count(self.none, web.address, holds=not owners and self._can_be_owned(web))

@@ -80,8 +80,8 @@ class Cluster(Trial):
         self.hold(None)
         self.segment.at(OLD_FAILOVER_S, partial(self.hold, mac))
 
-    def owners(self):
-        return [len(self.segment.owners(address)) for address in self.addresses]
+    def probe_owners(self):
+        return [len(self.segment.probe_owners(address)) for address in self.addresses]
 
     def elected(self):
         return next(
@@ -116,9 +116,9 @@ def test_an_address_is_polled_for_by_unicast_and_taken_after_ten_silent_seconds(
     assert polls == [OLD_MAC] * 3 * 30
     cluster.hold(None)
     assert BROADCAST in {frame.destination for frame in cluster.run_and_capture_requests(SILENCE_S)}
-    assert cluster.owners() == [0] * 3
+    assert cluster.probe_owners() == [0] * 3
     cluster.run(TAKEN_S - SILENCE_S)
-    assert cluster.owners() == [1] * 3
+    assert cluster.probe_owners() == [1] * 3
 
 
 @FAMILIES
@@ -141,7 +141,7 @@ def test_the_wait_ends_when_a_speaker_replaces_the_program_on_its_node():
     assert not cluster.ever_announced()
     cluster.hold(None)
     cluster.run(7.0)
-    assert cluster.owners() == [1] * 3
+    assert cluster.probe_owners() == [1] * 3
 
 
 def test_the_wait_outlasts_a_time_in_which_no_node_may_own_the_address():
@@ -170,7 +170,7 @@ def test_without_notices_a_new_election_announces_the_address(monkeypatch):
     monkeypatch.setattr(signed.Signer, "notices", lambda *_: [])
     cluster = Cluster().add(1, foreign=True)
     cluster.suffer("die", cluster.elected(), 10.0, then=1.0)
-    assert cluster.owners() == [1]
+    assert cluster.probe_owners() == [1]
 
 
 @FAMILIES
@@ -184,7 +184,7 @@ def test_the_only_node_that_may_own_an_address_gets_it_back_after_all_speakers_w
     cluster.hold(OLD_MAC)
     cluster.roll_out([*(node for node in cluster.nodes if node is not owner), owner])
     cluster.run(1.5)
-    assert cluster.segment.owners(web.address) == [owner.name]
+    assert cluster.segment.probe_owners(web.address) == [owner.name]
 
 
 def test_an_address_that_no_service_had_meanwhile_is_new_again():
@@ -207,9 +207,9 @@ def test_the_polls_for_many_addresses_are_bounded(limit, count, most):
     cluster.run_and_capture_requests(SILENCE_S)
     times = [at for at, _, _ in cluster.frames]
     assert max(bisect_left(times, at + 1) - number for number, at in enumerate(times)) <= most
-    assert cluster.owners() == [0] * count
+    assert cluster.probe_owners() == [0] * count
     cluster.run(2 * SILENCE_S)
-    assert cluster.owners() == [1] * count
+    assert cluster.probe_owners() == [1] * count
 
 
 def test_a_cluster_without_a_conflict_sends_no_notice(monkeypatch):
@@ -217,7 +217,7 @@ def test_a_cluster_without_a_conflict_sends_no_notice(monkeypatch):
     cluster = Cluster().add(4, foreign=False)
     cluster.roll_out()
     cluster.suffer("die", cluster.elected(), then=5.0)
-    assert cluster.owners() == [1] * 4
+    assert cluster.probe_owners() == [1] * 4
 
 
 def random_clusters():
@@ -241,7 +241,7 @@ def test_no_operation_takes_another_hosts_address():
         assert not cluster.ever_announced(), f"VIPRING_SEED={seed}"
         cluster.hold(None)
         cluster.run(TAKEN_S)
-        assert cluster.owners() == [1] * 4, f"VIPRING_SEED={seed}"
+        assert cluster.probe_owners() == [1] * 4, f"VIPRING_SEED={seed}"
 
 
 @pytest.mark.heavy
@@ -251,7 +251,7 @@ def test_an_announced_address_fails_over_despite_a_later_host():
         cluster.add(4, foreign=False).hold(OLD_MAC)
         for _ in range(4):
             cluster.disturb()
-            assert cluster.owners() == [1] * 4, f"VIPRING_SEED={seed}"
+            assert cluster.probe_owners() == [1] * 4, f"VIPRING_SEED={seed}"
         cluster.roll_out()
         cluster.suffer("die", cluster.elected(), 10.0, then=1.5)
-        assert cluster.owners() == [1] * 4, f"VIPRING_SEED={seed}"
+        assert cluster.probe_owners() == [1] * 4, f"VIPRING_SEED={seed}"

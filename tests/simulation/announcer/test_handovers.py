@@ -40,11 +40,11 @@ class Handover:
 
     def start(self):
         for node, other in ((self.old, self.new), (self.new, self.old)):
-            self.segment.api.look(node.decider)
+            self.segment.api.feed(node.decider)
             node.sees(member(other.name, alive=True, meta=other.meta))
             node.join()
         self.segment.run(8.0)
-        assert self.answering() == [self.old]
+        assert self.probe_owners() == [self.old]
         return self
 
     def exclude_old(self, *nodes):
@@ -52,8 +52,9 @@ class Handover:
         for node in nodes:
             node.learn(node_change(self.old.name, excluded=True))
 
-    def answering(self):
-        return [node for node in (self.old, self.new) if node.answers(self.address)]
+    def probe_owners(self):
+        answers = {node: node.probe(self.address) for node in (self.old, self.new)}
+        return [node for node, answered in answers.items() if answered]
 
     def stall_old(self):
         self.old.stalled = True
@@ -83,9 +84,9 @@ def test_a_handover_to_another_site_ends(version, monkeypatch):
     move = Handover(version=version)
     move.start().exclude_old(move.old, move.new)
     move.segment.run(HANDOVER_S - 1)
-    assert move.answering() == [move.old, move.new]
+    assert move.probe_owners() == [move.old, move.new]
     move.segment.run(1 + 2 * OFFER_S)
-    assert move.answering() == [move.new]
+    assert move.probe_owners() == [move.new]
     assert move.has_ended("SUCCESSOR_UNHEARD")
 
 
@@ -94,7 +95,7 @@ def test_a_hello_on_another_segment_does_not_extend_a_handover(monkeypatch):
     move = Handover(lans=2)
     move.start().exclude_old(move.old, move.new)
     move.segment.run(HANDOVER_S + 2 * OFFER_S)
-    assert move.answering() == [move.new]
+    assert move.probe_owners() == [move.new]
 
 
 def test_a_handover_ends_if_the_successor_is_no_longer_heard(monkeypatch):
@@ -102,7 +103,7 @@ def test_a_handover_ends_if_the_successor_is_no_longer_heard(monkeypatch):
     separate(monkeypatch, move.address.lan)
     move.exclude_old(move.old, move.new)
     move.segment.run(UNHEARD_S)
-    assert move.answering() == [move.new]
+    assert move.probe_owners() == [move.new]
 
 
 def test_stalls_do_not_extend_a_handover(monkeypatch):
@@ -110,10 +111,10 @@ def test_stalls_do_not_extend_a_handover(monkeypatch):
     move = Handover()
     move.start().exclude_old(move.old, move.new)
     for _ in range(3):
-        assert move.old in move.answering()
+        assert move.old in move.probe_owners()
         move.stall_old()
         move.segment.run(HANDOVER_S / 3)
-    assert move.answering() == [move.new]
+    assert move.probe_owners() == [move.new]
 
 
 def test_an_expired_lease_does_not_extend_a_handover(monkeypatch):
@@ -125,12 +126,12 @@ def test_an_expired_lease_does_not_extend_a_handover(monkeypatch):
         move.segment.run(HANDOVER_S / 3)
         move.old.hung = True
         move.segment.run(LEASE_S + 0.5)
-        assert move.answering() == [move.new]
+        assert move.probe_owners() == [move.new]
         move.old.go_on()
     move.segment.run(deadline - 1 - move.segment.now)
-    assert move.answering() == [move.old, move.new]
+    assert move.probe_owners() == [move.old, move.new]
     move.segment.run(1 + 2 * OFFER_S)
-    assert move.answering() == [move.new]
+    assert move.probe_owners() == [move.new]
 
 
 def test_other_hosts_do_not_extend_a_handover(monkeypatch):
@@ -146,7 +147,7 @@ def test_other_hosts_do_not_extend_a_handover(monkeypatch):
             if second % every_s == 0:
                 move.old.receive(move.address.lan, arp.encode(Said(BROADCAST, mac, REQUEST, mac, *fields)))
         move.segment.run(5)
-    assert move.answering() == [move.new]
+    assert move.probe_owners() == [move.new]
 
 
 def test_a_handover_ends_while_the_old_owners_link_is_down():
@@ -167,10 +168,10 @@ def test_the_old_owner_serves_as_long_as_a_successor_on_its_segment_is_behind(ve
     move.segment.run(LONG_S)
     move.stall_old()
     move.segment.run(1.0)
-    assert move.answering() == [move.old]
+    assert move.probe_owners() == [move.old]
     move.exclude_old(move.new)
     move.segment.run(1.0)
-    assert move.answering() == [move.new]
+    assert move.probe_owners() == [move.new]
     assert move.has_ended("TAKEN_OVER")
 
 
@@ -180,13 +181,13 @@ def test_the_old_owner_serves_while_a_successor_takes_it_for_a_stranger(monkeypa
     move = Handover(stripping=True).start()
     move.new.start()
     move.segment.api.change(node_change(move.old.name, excluded=True))
-    move.segment.api.look(move.new.decider)
+    move.segment.api.feed(move.new.decider)
     move.new.sees(member(move.old.name, alive=True, meta=move.old.meta))
     move.new.join()
     move.exclude_old(move.old)
     move.segment.run(LONG_S)
     assert move.new.states[move.address][0] is State.CONFLICTED
-    assert move.answering() == [move.old]
+    assert move.probe_owners() == [move.old]
 
 
 def test_the_old_owner_serves_while_an_unidentified_successor_is_behind(monkeypatch):
@@ -195,7 +196,7 @@ def test_the_old_owner_serves_while_an_unidentified_successor_is_behind(monkeypa
     assert move.address.lan == FIRST_LAN[4] + 1
     move.start().exclude_old(move.old)
     move.segment.run(UNHEARD_S + HANDOVER_S)
-    assert move.answering() == [move.old]
+    assert move.probe_owners() == [move.old]
     separate(monkeypatch, move.address.lan)
     move.segment.run(LONG_S)
     assert move.has_ended("SUCCESSOR_UNHEARD")
@@ -206,7 +207,7 @@ def test_the_old_owner_serves_while_the_successor_lacks_the_interface():
     confine(move.new, move.address, "eth7")
     move.exclude_old(move.old, move.new)
     move.segment.run(LONG_S)
-    assert move.answering() == [move.old]
+    assert move.probe_owners() == [move.old]
     assert move.old.claims.view(move.address).holder == move.new.name
 
 
@@ -229,7 +230,7 @@ def test_a_successor_confirms_an_offer_from_outside_the_addresss_segment(version
     move.exclude_old(move.old, move.new)
     move.segment.run(2.0)
     assert move.has_ended("TAKEN_OVER")
-    assert move.new.answers(move.address)
+    assert move.new.probe(move.address)
 
 
 def test_a_held_successor_accepts_an_offer_from_outside_the_addresss_segment():
@@ -276,9 +277,10 @@ def test_only_the_owner_repeats_until_a_handover_begins(version, monkeypatch):
     senders.clear()
     move.exclude_old(move.old)
     move.segment.run(5)
-    assert (senders, move.answering()) == ([], [move.old])
+    assert move.probe_owners() == [move.old]
+    assert senders == []
     move.exclude_old(move.new)
     move.segment.run(OFFER_S)
-    assert move.answering() == [move.new]
+    assert move.probe_owners() == [move.new]
     move.segment.run(10)
     assert set(senders) == {move.new}

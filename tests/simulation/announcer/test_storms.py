@@ -26,7 +26,7 @@ def play(seeds):
     for seed in seeds:
         storm = Storm(seed)
         judge = Judge(storm.play(), storm.truth, WITHIN_S)
-        if problems := list(judge.problems()):
+        if problems := list(judge.compare()):
             faults = (line for line in storm.segment.story if " -- " in line)
             pytest.fail("\n".join([f"VIPRING_SEED={seed}", *problems, *faults]), pytrace=False)
         counts += judge.counts

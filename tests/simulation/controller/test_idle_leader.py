@@ -120,10 +120,15 @@ def test_writes_of_four_seconds_only_delay_an_address(tmp_path, monkeypatch, sto
 def test_cancelled_writes_are_logged_and_counted_until_one_succeeds(tmp_path, monkeypatch):
     renewals_s = cycle([5, 4])
 
+    def take_delay_s(path):
+        if "/leases" in path:
+            return next(renewals_s)
+        return 10
+
     async def play():
         async with settled(tmp_path, monkeypatch) as (_, services, leader, *_):
             with monkeypatch.context() as slow, capture_logs() as lines:
-                slow_down(slow, lambda path: next(renewals_s) if "/leases" in path else 10)
+                slow_down(slow, take_delay_s)
                 services.create("new")
                 with anyio.fail_after(120):
                     while (await status(leader)).cancelled_writes != {"default/new": 2}:  # noqa: ASYNC110

@@ -24,7 +24,7 @@ def rings(seed, members=5, **options):
         yield simulation, names, random.Random(run).choice(names)
 
 
-def found_after(simulation, names, victim):
+def run_until_found(simulation, names, victim):
     began = simulation.elapsed
     living = set(names) - {victim}
     assert simulation.run_until(
@@ -92,7 +92,7 @@ def test_a_kernel_that_answers_keeps_no_hung_or_killed_member_alive(seed, config
     killed = []
     for simulation, names, victim in rings(seed, config=config):
         simulation.stall(victim, 60, whole=True)
-        hung.append(found_after(simulation, names, victim))
+        hung.append(run_until_found(simulation, names, victim))
         waits = {
             code
             for each in simulation.happenings
@@ -102,7 +102,7 @@ def test_a_kernel_that_answers_keeps_no_hung_or_killed_member_alive(seed, config
         assert waits == {"kernelAnswers"}
     for simulation, names, victim in rings(seed, config=config):
         simulation.kill(victim)
-        killed.append(found_after(simulation, names, victim))
+        killed.append(run_until_found(simulation, names, victim))
     assert max(hung) < 1.1
     assert max(killed) < 0.7
     assert median(killed) < median(hung) - 0.2, "the refusal of its port ends the patience"
@@ -115,7 +115,7 @@ def test_a_member_hangs_while_its_nearest_watcher_dies(seed, config):
         simulation.stall(victim, 60, whole=True)
         simulation.crash(watcher)
         names.remove(watcher)
-        assert found_after(simulation, names, victim) < 1.1
+        assert run_until_found(simulation, names, victim) < 1.1
 
 
 def test_a_short_cut_moves_nothing_by_default(seed):

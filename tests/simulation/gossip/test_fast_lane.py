@@ -174,7 +174,8 @@ def test_a_recently_stalled_member_is_found_dead_after_two_seconds(seed: int) ->
     simulation.stall("n1", 1.5, whole=True)
     simulation.run(8.0)
     # The last heartbeat may just have been answered, and the verdict has to spread.
-    assert 1.5 < crash(simulation, names, ["n1"], 10.0) <= 2.2
+    found_s = crash(simulation, names, ["n1"], 10.0)
+    assert 1.5 < found_s <= 2.2
 
 
 def test_a_restarted_member_was_dead_indeed(seed: int) -> None:

@@ -71,7 +71,8 @@ def test_a_lone_or_quick_watcher_leaves_out_none(monkeypatch, seed, members, set
 @pytest.mark.parametrize("members", [3, 4, 5])
 def test_a_power_cut_is_found_as_soon_at_every_moment_of_a_round(seed, members):
     for simulation, names, victim in idle_rings(seed, members):
-        assert 0.39 < crash(simulation, names, [victim], 3) < 0.52
+        found_s = crash(simulation, names, [victim], 3)
+        assert 0.39 < found_s < 0.52
 
 
 @pytest.mark.parametrize("members", [3, 5])

@@ -194,11 +194,13 @@ class Cluster:
         arguments = [*container(self.installed, program)["args"][1:], f"--kubeconfig={kubeconfig}", *flags]
         process = Process(program, node, address, self.answers)
         process.net_admin = net_admin
-        process.start(self._tasks, arguments, self._environment(process, name) | (env or {}))
+        secret = self._directory / "secretkey"
+        secret.write_text("the ring's secret")
+        process.start(self._tasks, arguments, self._environment(process, name, secret) | (env or {}))
         self.processes.append(process)
         return process
 
-    def _environment(self, process, pod_name):
+    def _environment(self, process, pod_name, secret):
         fields = {
             "spec.nodeName": process.node,
             "status.hostIP": self.addresses[process.node],
@@ -210,8 +212,6 @@ class Cluster:
             variable["name"]: variable.get("value") or fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]
             for variable in container(self.installed, process.program).get("env", ())
         }
-        secret = self._directory / "secretkey"
-        secret.write_text("the ring's secret")
         # These replace the Pod's network namespace, its host name and its mounted files.
         return declared | {
             "METALLB_HOST": process.address,

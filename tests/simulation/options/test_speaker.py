@@ -25,7 +25,7 @@ async def _one_service(cluster):
     cluster.add_service("web", VIP)
 
 
-async def lone_speaker(cluster, *flags, env=None):
+async def start_lone_speaker(cluster, *flags, env=None):
     return (await cluster.start_speakers(*flags, nodes=["n1"], env=env))["n1"]
 
 
@@ -49,7 +49,7 @@ async def seconds_until(cluster, condition):
 
 async def test_a_speaker_with_a_class_announces_only_the_services_of_that_class(cluster):
     cluster.add_service("classed", "198.18.1.2", loadBalancerClass="example.org/lb")
-    speaker = await lone_speaker(cluster, "--lb-class=example.org/lb")
+    speaker = await start_lone_speaker(cluster, "--lb-class=example.org/lb")
     assert speaker.arp.owned == {"198.18.1.2"}
 
 
@@ -58,14 +58,14 @@ async def test_the_configmap_is_the_one_that_the_flags_name(cluster):
     pools = "address-pools: [{name: own, protocol: layer2, addresses: [198.18.2.0/28]}]"
     cluster.put("ConfigMap", "kube-public/own", data={"config": pools})
     cluster.add_service("other", "198.18.2.1")
-    speaker = await lone_speaker(cluster, "--namespace=kube-public", "--config=own")
+    speaker = await start_lone_speaker(cluster, "--namespace=kube-public", "--config=own")
     assert speaker.arp.owned == {"198.18.2.1"}
 
 
 @pytest.mark.parametrize(("value", "announces"), [("false", False), ("true", True)])
 async def test_a_node_with_the_exclude_label_announces_only_with_the_flag(cluster, value, announces):
     cluster.put("Node", "n1", metadata={"labels": {EXCLUDE_LABEL: ""}})
-    speaker = await lone_speaker(cluster, f"--ignore-exclude-lb={value}")
+    speaker = await start_lone_speaker(cluster, f"--ignore-exclude-lb={value}")
     assert bool(speaker.arp.owned) is announces
 
 
@@ -79,7 +79,7 @@ async def test_beside_a_metallb_that_heeds_the_exclude_label_only_always_ignores
     )
     bind = (address, DEFAULT_RING_PORT)
     async with Ring(name="n2", bind=bind, advertise=None, keyring=None, config=SwimConfig.lan(), meta=b""):
-        speaker = await lone_speaker(cluster, "--insecure-ring", f"--ignore-exclude-lb={value}")
+        speaker = await start_lone_speaker(cluster, "--insecure-ring", f"--ignore-exclude-lb={value}")
         (shown,) = (await speaker.status())["vips"]
     assert ("n1" in shown["excluded"]) is excluded
 
@@ -92,7 +92,7 @@ async def test_a_cordon_moves_the_address_only_with_the_flag(cluster, flags, mov
 
 
 async def test_the_order_of_metallb_09_is_taken_on_request(cluster):
-    speaker = await lone_speaker(cluster, "--order=v0.9")
+    speaker = await start_lone_speaker(cluster, "--order=v0.9")
     assert (await speaker.status())["ring"]["order"] == "v0.9"
 
 
@@ -111,7 +111,7 @@ async def test_the_address_leaves_a_lossy_link_unless_that_is_turned_off(cluster
 
 async def test_both_responders_get_the_pace_and_the_arp_responder_the_switchs_limit(cluster):
     cluster.add_pool(POOL, "2001:2::100/124")
-    speaker = await lone_speaker(
+    speaker = await start_lone_speaker(
         cluster, "--gratuitous-rate=500", "--gratuitous-arp-interval=30", "--arp-limit=15"
     )
     for responder in (speaker.arp, speaker.ndp):
@@ -144,7 +144,8 @@ async def test_the_flags_decide_how_soon_a_dead_owner_is_replaced(cluster, flags
     owner, other = await start_owner_and_other(cluster, *flags)
     await anyio.sleep(3)
     cluster.cut_power(owner.node)
-    assert least_s < await seconds_until(cluster, lambda: other.arp.owned) < most_s
+    waited_s = await seconds_until(cluster, lambda: other.arp.owned)
+    assert least_s < waited_s < most_s
 
 
 async def test_only_speakers_with_the_same_secret_form_a_ring(cluster):
@@ -160,7 +161,7 @@ async def test_only_speakers_with_the_same_secret_form_a_ring(cluster):
 
 async def test_the_ring_has_the_port_and_the_configuration_file_that_the_flags_name(cluster, tmp_path):
     (tmp_path / "ring.json").write_text('{"GossipVerifyIncoming": false}')
-    speaker = await lone_speaker(cluster, "--ml-bindport=7000", f"--ml-config={tmp_path / 'ring.json'}")
+    speaker = await start_lone_speaker(cluster, "--ml-bindport=7000", f"--ml-config={tmp_path / 'ring.json'}")
     ring = (await speaker.status())["ring"]
     assert [member["port"] for member in ring["members"]] == [7000]
     assert ring["encrypted"] is False
@@ -169,7 +170,7 @@ async def test_the_ring_has_the_port_and_the_configuration_file_that_the_flags_n
 async def test_without_the_rings_address_a_speaker_works_without_a_ring(cluster):
     for node in ("n2", "n3"):
         cluster.delete("Node", node)
-    speaker = await lone_speaker(cluster, env={"METALLB_ML_BIND_ADDR": ""})
+    speaker = await start_lone_speaker(cluster, env={"METALLB_ML_BIND_ADDR": ""})
     assert (await speaker.status())["ring"]["enabled"] is False
     assert speaker.arp.owned == {VIP}
 
@@ -179,7 +180,7 @@ async def test_without_the_rings_address_a_speaker_works_without_a_ring(cluster)
 
 @pytest.mark.parametrize(("flags", "relays"), [([], True), (["--relay=off"], False)], ids=str)
 async def test_the_relay_writes_rules_or_removes_them(cluster, flags, relays):
-    speaker = await lone_speaker(cluster, *flags)
+    speaker = await start_lone_speaker(cluster, *flags)
     assert bool(speaker.relay.got(relay.ServiceAddress)) is relays
     assert bool(speaker.relay.got(relay.Remove)) is not relays
 
@@ -194,13 +195,14 @@ async def test_without_net_admin_a_speaker_is_ready_unless_it_must_relay(cluster
 async def test_a_dead_owners_idle_clients_are_reset_after_the_grace_period(cluster):
     owner, other = await start_owner_and_other(cluster, "--connection-grace-period=8s")
     cluster.cut_power(owner.node)
-    assert 7 < await seconds_until(cluster, lambda: other.relay.got(relay.ProbeClients)) < 9
+    waited_s = await seconds_until(cluster, lambda: other.relay.got(relay.ProbeClients))
+    assert 7 < waited_s < 9
     assert (await other.get("/members")).json()["grace_s"] == 8
 
 
 @pytest.mark.parametrize(("flags", "listed"), [([], True), (["--reset-idle-clients=false"], False)], ids=str)
 async def test_clients_are_listed_unless_idle_ones_are_not_to_be_reset(cluster, flags, listed):
-    speaker = await lone_speaker(cluster, *flags)
+    speaker = await start_lone_speaker(cluster, *flags)
     assert bool(speaker.relay.got(relay.ClientList)) is listed
 
 
@@ -234,7 +236,7 @@ async def test_an_ibgp_router_gets_the_default_local_pref(cluster):
 
 async def test_a_speaker_that_lacks_anothers_session_is_ready_only_with_the_flag(cluster):
     async with ibgp_router(cluster) as router:
-        await lone_speaker(cluster)
+        await start_lone_speaker(cluster)
         await cluster.until(router.local_prefs)
         router.accepts = False
         usual = cluster.start("speaker", node="n2")

@@ -42,7 +42,8 @@ async def tour(cluster, **service_spec):
         speakers = await cluster.start_speakers()
         cluster.start("controller", node="n2")
         if has_reporter:
-            await cluster.until(cluster.start("reporter").is_ready, poll_s=1)
+            reporter = cluster.start("reporter")
+            await cluster.until(reporter.is_ready, poll_s=1)
         await _scrape_by_https(cluster)
         await _disturb_the_service(cluster, service_spec)
         await _fail_twice(cluster)

@@ -155,7 +155,8 @@ def etcd_election(world, _node):
 
 
 def etcd_leader_dies(world, node):
-    world.clock.after(world.rng.uniform(1, 5), etcd_election(world, node))
+    elected = etcd_election(world, node)
+    world.clock.after(world.rng.uniform(1, 5), elected)
     world.resets = world.rng.randint(0, 3)
     return world.rng.choice([control_plane_node_dies, cable_cut])(world, node)
 
@@ -204,7 +205,8 @@ def play(seed, faults=FAULTS):
         fault = rng.choice(faults)
         node = rng.choice(list(world.machines))
         lasts_s = rng.choice([0.3, 0.8, 1.0, 3.0, 3.0, 10.0, 20.0]) * rng.uniform(0.8, 1.2)
-        clock.after(lasts_s, fault(world, node))
+        heal = fault(world, node)
+        clock.after(lasts_s, heal)
         end = max(end, clock.now + lasts_s)
         clock.run(rng.choice([0.0, 0.2, 0.7, 2.0, 5.0]) * rng.random() * 2)
     # A write that was decided before the end may still arrive.

@@ -268,11 +268,17 @@ def test_endpoints_return_without_their_controller_although_a_write_fails(websit
     heal = schedule.cable_cut(world, "n3")
     world.clock.run(2)
     patch = world.kubernetes.patch
-    failures = iter([HTTPStatus.INTERNAL_SERVER_ERROR] * 2)
-    world.kubernetes.patch = lambda write: (write.kind == "slice" and next(failures, None)) or patch(write)
+    failures = [HTTPStatus.INTERNAL_SERVER_ERROR] * 2
+
+    def fail_or_patch(write):
+        if write.kind == "slice" and failures:
+            return failures.pop()
+        return patch(write)
+
+    world.kubernetes.patch = fail_or_patch
     heal()
     world.clock.run(2)
-    assert (next(failures, None), world.kubernetes.unready_endpoints()) == (None, [])
+    assert (failures, world.kubernetes.unready_endpoints()) == ([], [])
 
 
 @pytest.mark.parametrize("back_for_s", [0.4, 0.5, 0.6, 0.7, 0.8, 0.9])
@@ -369,7 +375,9 @@ def test_a_return_is_told_once_although_the_watch_overtakes_the_answer_to_a_remo
     delays_s = iter([0.0, 0.0, 0.0, 1.5])
 
     def late(write, status, _now, **more):
-        delay_s = next(delays_s) if write.is_removal else 0.0
+        delay_s = 0.0
+        if write.is_removal:
+            delay_s = next(delays_s)
         world.clock.after(delay_s, lambda: ended(write, status, world.clock.now, **more))
 
     replica.core.write_ended = late

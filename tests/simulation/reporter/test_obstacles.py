@@ -265,7 +265,13 @@ def test_failed_writes_stay_an_obstacle_for_a_while_although_another_namespace_s
 
     world = website(7, reporters=["n1"], prepare=prepare)
     patch = world.kubernetes.patch
-    world.kubernetes.patch = lambda write: 500 if "/pods/app" in write.path else patch(write)
+
+    def fail_or_patch(write):
+        if "/pods/app" in write.path:
+            return 500
+        return patch(write)
+
+    world.kubernetes.patch = fail_or_patch
     schedule.power_cut(world, "n3")
     world.kubernetes.delete_pod("app-n4")
     world.clock.run(30)

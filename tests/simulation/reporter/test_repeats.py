@@ -18,7 +18,7 @@ def attempts(world, kind="pod"):
     return [at for at, write in world.referee.attempts if write.kind == kind]
 
 
-def until_the_first_attempt(world, together=1):
+def run_until_the_first_attempt(world, together=1):
     for _ in range(200):
         if len(attempts(world)) < together:
             world.clock.run(0.01)
@@ -30,7 +30,8 @@ def until_the_first_attempt(world, together=1):
 def test_all_marks_follow_soon_after_etcds_election(website, election_s):
     world = website(prepare=crowd(9))
     schedule.control_plane_node_dies(world, "n3")
-    world.clock.after(election_s, schedule.etcd_election(world, ""))
+    elected = schedule.etcd_election(world, "")
+    world.clock.after(election_s, elected)
     world.clock.run(election_s + 0.8)
     assert len(world.kubernetes.marked()) == len(world.kubernetes.unready_endpoints()) == 10
 
@@ -39,7 +40,8 @@ def test_without_repeats_an_election_costs_the_timeout(website, monkeypatch):
     monkeypatch.setattr(delivery, "MAX_REPEATS", 0)
     world = website()
     schedule.power_cut(world, "n3")
-    world.clock.after(1.5, schedule.etcd_election(world, ""))
+    elected = schedule.etcd_election(world, "")
+    world.clock.after(1.5, elected)
     world.clock.run(TIMEOUT_S)
     assert world.kubernetes.marked() == []
 
@@ -48,7 +50,7 @@ def test_repeats_have_growing_pauses_and_a_bound(website):
     world = website(reporters=["n1"])
     schedule.power_cut(world, "n3")
     schedule.etcd_election(world, "")
-    until_the_first_attempt(world)
+    run_until_the_first_attempt(world)
     world.clock.run(TIMEOUT_S)
     pauses = [later - at for at, later in pairwise(attempts(world))]
     assert (len(pauses), pauses == sorted(pauses)) == (MAX_REPEATS, True)
@@ -62,7 +64,7 @@ def test_only_the_first_writes_to_a_slow_server_are_repeated(website, held_s):
     world = website(reporters=["n1"], prepare=crowd(19))
     world.held_s = held_s
     schedule.power_cut(world, "n3")
-    until_the_first_attempt(world, together=NAMESPACE_WRITERS)
+    run_until_the_first_attempt(world, together=NAMESPACE_WRITERS)
     world.clock.run(held_s + 0.1)
     core = world.replicas[0].core
     repeats = core.repeat_count
@@ -92,7 +94,7 @@ def test_recent_slow_answers_delay_only_the_first_repeat(website, held_s, idle_s
     world = website(reporters=["n1"])
     world.held_s = held_s
     heal = schedule.cable_cut(world, "n3")
-    until_the_first_attempt(world)
+    run_until_the_first_attempt(world)
     world.clock.run(4 * held_s + idle_s)
     assert heal_and_measure_pauses(world, heal)[:2] == pytest.approx(
         [pause_s, FIRST_PAUSE_S * GROWTH], abs=0.1
@@ -102,7 +104,8 @@ def test_recent_slow_answers_delay_only_the_first_repeat(website, held_s, idle_s
 def test_the_wait_for_an_election_is_no_slow_answer(website):
     world = website(reporters=["n1"])
     heal = schedule.cable_cut(world, "n3")
-    world.clock.after(1.5, schedule.etcd_election(world, ""))
+    elected = schedule.etcd_election(world, "")
+    world.clock.after(1.5, elected)
     world.clock.run(2.5)
     assert len(world.kubernetes.marked()) == 1
     assert heal_and_measure_pauses(world, heal)[0] == pytest.approx(FIRST_PAUSE_S, abs=0.03)
@@ -112,7 +115,7 @@ def test_the_first_attempt_succeeds_after_a_webhook_has_held_it(website):
     world = website(reporters=["n1"])
     world.held_s = 4.2
     schedule.power_cut(world, "n3")
-    sent_at = until_the_first_attempt(world)
+    sent_at = run_until_the_first_attempt(world)
     world.clock.run(10)
     ((marked_at, _, _),) = world.referee.marks
     assert marked_at - sent_at == pytest.approx(4.2)
@@ -125,7 +128,7 @@ def test_the_error_of_a_repeat_does_not_end_the_first_attempt(website, status):
     world = website(reporters=["n1"])
     world.held_s = 4.2
     schedule.power_cut(world, "n3")
-    until_the_first_attempt(world)
+    run_until_the_first_attempt(world)
     world.held_s = 0
     world.api_answer = status
     world.clock.run(4)
@@ -139,7 +142,7 @@ def test_no_repeat_follows_once_the_node_answers(website):
     world = website(reporters=["n1"])
     heal = schedule.cable_cut(world, "n3")
     elected = schedule.etcd_election(world, "")
-    until_the_first_attempt(world)
+    run_until_the_first_attempt(world)
     heal()
     world.clock.run(0.2)
     elected()
@@ -162,7 +165,7 @@ def test_a_reset_is_followed_by_a_repeat_at_once(website):
     world = website(reporters=["n1"])
     world.resets = 3
     schedule.power_cut(world, "n3")
-    sent_at = until_the_first_attempt(world)
+    sent_at = run_until_the_first_attempt(world)
     world.clock.run(1)
     ((marked_at, _, _),) = world.referee.marks
     assert (len(attempts(world)), marked_at - sent_at < FIRST_PAUSE_S / 2) == (4, True)
@@ -179,7 +182,7 @@ def test_endless_resets_lead_to_growing_pauses(website):
 def test_a_lost_publication_is_repeated_only_while_its_marks_last(website):
     world = website(reporters=["n1"])
     heal = schedule.cable_cut(world, "n3")
-    until_the_first_attempt(world)
+    run_until_the_first_attempt(world)
     world.clock.run(0.1)
     elected = schedule.etcd_election(world, "")
     world.clock.run(1.5)

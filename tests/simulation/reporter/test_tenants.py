@@ -49,7 +49,7 @@ class Tenant:
         self.node = node
         self.foreign = foreign
 
-    def _pods(self, name, count, kind="opted-in"):
+    def _add_pods(self, name, count, kind="opted-in"):
         """On the node that will fail, behind a Service that has one more on n1."""
         pods = [f"tenant/{name}-{number}" for number in range(count)]
         for pod in pods:
@@ -75,7 +75,7 @@ class Tenant:
             self._forge(f"foreign-{number}", f"alone-{number}", [uid], ready=self.rng.random() < 0.5)
 
     def offers_foreign_pods_an_endpoint(self):
-        self._pods("offer", 0)
+        self._add_pods("offer", 0)
         self._forge("offer-2", "offer", self.foreign)
 
     def forges_address_and_port(self):
@@ -86,24 +86,24 @@ class Tenant:
         self.kubernetes.add_service("tenant/app", [], publishes=True)
 
     def needs_many_writes(self):
-        self._pods("crowd", throttle.BURST + 20)
+        self._add_pods("crowd", throttle.BURST + 20)
 
     def slows_its_writes(self):
-        self.world.slow.update(self._pods("slow", 20))
+        self.world.slow.update(self._add_pods("slow", 20))
 
     def hides_many_pods(self):
-        self.world.hidden.update(self._pods("hidden", 100, "daemon"))
+        self.world.hidden.update(self._add_pods("hidden", 100, "daemon"))
 
     def silences_its_pods(self):
-        pods = self._pods("silenced", 5, "daemon")
+        pods = self._add_pods("silenced", 5, "daemon")
         return lambda: self.world.hidden.update(pods)
 
     def deletes_its_pods(self):
-        pods = self._pods("deleted", 5, "daemon")
+        pods = self._add_pods("deleted", 5, "daemon")
         return lambda: [self.kubernetes.delete_pod(pod) for pod in pods]
 
     def passes_the_limit_of_a_pod(self):
-        for pod in self._pods("listed", 1):
+        for pod in self._add_pods("listed", 1):
             for number in range(view.MAX_SLICES):
                 self._forge(f"listed-{number}", "listed", [pod])
 

@@ -283,10 +283,7 @@ class Replica:
         core.handle_timer(now)
         for delivery in list(self._deliveries):
             self._follow(delivery)
-        while self._connected() and self._writers() < WRITERS and (write := core.take_write(now)) is not None:
-            self._send(write)
-        if self._connected() and (write := core.take_publication(now)) is not None:
-            self._send(write)
+        self._send_writes(now)
         for output in core.take_outputs():
             self.world.requests[type(output).__name__] += 1
             if isinstance(output, Probe):
@@ -410,6 +407,17 @@ class Replica:
     def _tell(self, kind, *versions):
         new, old = (each and _HELD[kind].of(each) for each in versions)
         getattr(self.core, f"set_{kind}")(new, old, self.clock.now)
+
+    def _send_writes(self, now):
+        while self._connected() and self._writers() < WRITERS:
+            write = self.core.take_write(now)
+            if write is None:
+                break
+            self._send(write)
+        if self._connected():
+            publication = self.core.take_publication(now)
+            if publication is not None:
+                self._send(publication)
 
     def _send(self, write):
         delivery = Delivery(write, self.core, self.clock.now)

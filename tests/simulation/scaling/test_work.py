@@ -105,7 +105,8 @@ def counted_lines(exempt=()):
         code = frame.f_code
         if paused or not code.co_filename.startswith(COUNTED):
             return None
-        if paused := code.co_qualname in exempt:
+        if code.co_qualname in exempt:
+            paused = True
             return until_return
         key = code.co_filename, code.co_qualname
 

@@ -69,7 +69,9 @@ def test_a_probe_that_was_not_sent_is_no_silence():
     for _ in range(70):
         bench.tell(Ask, N2.hash, N2_ADDRESS)
         bench.run(0.1)
-    assert bench.control == bench.take(MemberEvidence) == bench.take(LinkProven) == []
+    assert bench.control == []
+    assert bench.take(MemberEvidence) == []
+    assert bench.take(LinkProven) == []
     assert bench.say(arp.encode(request(bytes(4), OTHER))) is None
     bench.load = None
     bench.run(1.5)

@@ -53,7 +53,8 @@ def test_an_input_has_an_effect_only_in_its_states(state):
     def future(happen):
         bench = TwoLinks().enter(state)
         happen(bench)
-        return bench.watch(0.4), bench.outputs, bench.sent
+        kinds = bench.watch(0.4)
+        return kinds, bench.outputs, bench.sent
 
     undisturbed = future(lambda _: None)
     for name, (happen, states) in INPUTS.items():

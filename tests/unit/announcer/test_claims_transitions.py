@@ -48,8 +48,17 @@ def play(rng, inputs):
         book.interfaces_changed(bench.now)
 
     def meet_on_both():
-        bench.meet()
-        neighbours.hellos.receive(3, OTHER, bench.reply(OTHER_MAC), welcome=False, now=bench.now)
+        if len(neighbours.selection.interfaces) == 2:
+            bench.meet()
+            neighbours.hellos.receive(3, OTHER, bench.reply(OTHER_MAC), welcome=False, now=bench.now)
+
+    def wait_and_hear_standby():
+        wait(1.0)
+        book.handle_unsigned_answer(bench.reply(STANDBY_MAC), bench.now)
+
+    def wait_in_steps():
+        for _ in range(6):
+            wait(0.3)
 
     stranger = Said(BROADCAST, STRANGER_MAC, REQUEST, STRANGER_MAC, VIP, bytes(6), VIP)
     weights = {
@@ -70,11 +79,11 @@ def play(rng, inputs):
         lambda: book.handle_second_owner(VIP, sender(Kind.ANSWER), bench.now): 0.5,
         lambda: book.handle_unsigned_answer(bench.reply(STRANGER_MAC), bench.now, marked=flip()): 2,
         lambda: book.handle_unsigned_announcement(stranger, bench.now): 0.5,
-        lambda: (wait(1.0), book.handle_unsigned_answer(bench.reply(STANDBY_MAC), bench.now)): 1,
+        wait_and_hear_standby: 1,
         lambda: wait(0.0, 0.03, 0.3, 1.0, HANDOVER_S): 6,
-        lambda: [wait(0.3) for _ in range(6)]: 1,
+        wait_in_steps: 1,
         lambda: neighbours.ring.set_alive([OTHER], alive=False): 0.5,
-        lambda: len(neighbours.selection.interfaces) == 2 and meet_on_both(): 1,
+        meet_on_both: 1,
         lambda: neighbours.link_probes.prove(2, bench.reply(OTHER_MAC), bench.now + 1.0): 1,
         change_links: 2,
     }

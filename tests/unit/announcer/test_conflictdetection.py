@@ -318,7 +318,8 @@ def test_two_rings_that_defend_the_same_address_make_no_storm() -> None:
                 if reply is not None:
                     bench.say(reply)
     assert 0 < said <= 2 * DEFENCES
-    assert all(bench.ask() is not None for bench in benches)
+    for bench in benches:
+        assert bench.ask() is not None
 
 
 def test_an_address_that_is_announced_no_more_is_not_defended() -> None:

@@ -2,6 +2,8 @@
 
 from ipaddress import IPv4Address
 
+import pytest
+
 from announcer.layer2.answered import SETTLE_S
 from announcer.layer2.counts import MAX_REPORTED
 from announcer.layer2.messages import (
@@ -87,7 +89,11 @@ def test_every_drop_reason_is_counted() -> None:
     hello = Signer("n2", [b"key"]).sign(good, Kind.HELLO)
     assert bench.core.receive_frame(2, hello, now=bench.now) is None
     bench.core.receive_command(LimitArp(0, bench.now, 10), now=bench.now)
-    assert not all(bench.ask() for _ in range(10))
+    for _ in range(10):
+        if not bench.ask():
+            break
+    else:
+        pytest.fail("the limit has dropped no request")
     assert bench.run_and_count().drops == dict.fromkeys(DropReason, 1)
 
 

@@ -18,7 +18,7 @@ def command(bench, kind, *fields):
     bench.core.receive_command(kind(0, bench.now, *fields), now=bench.now)
 
 
-def requests(bench, address):
+def run_and_count_requests(bench, address):
     return bench.run_and_count().addresses[IPv4Address(address)].requests_received
 
 
@@ -33,7 +33,8 @@ def test_counters_continue_until_the_address_is_forgotten():
     command(bench, Add, (VIP, OTHER))
     for address in (VIP, OTHER):
         bench.ask(address)
-    assert (requests(bench, VIP), requests(bench, OTHER)) == (1, 2)
+    assert run_and_count_requests(bench, VIP) == 1
+    assert run_and_count_requests(bench, OTHER) == 2
 
 
 def test_an_announced_address_is_not_forgotten():
@@ -41,7 +42,7 @@ def test_an_announced_address_is_not_forgotten():
     bench.ask()
     command(bench, ForgetAddresses, (VIP,))
     bench.ask()
-    assert requests(bench, VIP) == 2
+    assert run_and_count_requests(bench, VIP) == 2
 
 
 def test_a_forgotten_member_leaves_no_name_address_or_mac():

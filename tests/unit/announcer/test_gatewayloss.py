@@ -36,7 +36,10 @@ def test_only_scattered_loss_counts(events, path):
     """Each `?` is a probe, and each `!` a reply."""
     loss = GatewayLoss()
     for event in events:
-        loss.record_sent() if event == "?" else loss.record_answer(100.0)
+        if event == "?":
+            loss.record_sent()
+        else:
+            loss.record_answer(100.0)
     assert (loss.path(101.0), loss.path(131.0)) == (path, UNKNOWN)
 
 

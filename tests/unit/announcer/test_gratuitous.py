@@ -256,9 +256,8 @@ def test_hosts_are_not_told_what_is_not_so_any_more() -> None:
     core.start(VIP, 2, now=START, directed=[HOST])
     core.take(START)
     core.skip_overdue(START + 1.05)
-    assert all(
-        due.to is None for _, batch in play(core, until=START + 60, since=START + 1.05) for due in batch
-    )
+    taken = play(core, until=START + 60, since=START + 1.05)
+    assert all(due.to is None for _, batch in taken for due in batch)
     core.start(VIP, 2, now=START + 100, directed=[HOST])
     core.stop_address(VIP)
     assert core.take(START + 101) == []

@@ -131,7 +131,8 @@ def test_no_frame_raises(at: int, data: bytes) -> None:
 def joined(told: Told) -> Told:
     told.groups.join(ONE)
     told.groups.join(TWO)
-    assert told.tick_and_take(1.0) == told.tick_and_take(1.0 + AGAIN_S) == [1, 2]
+    assert told.tick_and_take(1.0) == [1, 2]
+    assert told.tick_and_take(1.0 + AGAIN_S) == [1, 2]
     return told
 
 

@@ -42,7 +42,7 @@ class Other:
         self.process = process
         link.setblocking(False)
 
-    def commands(self) -> list[Command]:
+    def take_commands(self) -> list[Command]:
         received = []
         while True:
             try:
@@ -50,10 +50,10 @@ class Other:
             except BlockingIOError:
                 return received
 
-    def changes(self) -> list[tuple[type[Command], int, set[IPv4Address]]]:
+    def take_changes(self) -> list[tuple[type[Command], int, set[IPv4Address]]]:
         return [
             (type(command), command.epoch, {IPv4Address(packed) for packed in command.addresses})
-            for command in self.commands()
+            for command in self.take_commands()
             if isinstance(command, Add | Remove)
         ]
 
@@ -80,13 +80,13 @@ def ends() -> Iterator[tuple[Responder, Other]]:
 def test_only_differences_are_sent(ends: tuple[Responder, Other]) -> None:
     responder, other = ends
     responder.announce([VIP, VIP + 1])
-    assert other.changes() == [(Add, 0, {VIP, VIP + 1})]
+    assert other.take_changes() == [(Add, 0, {VIP, VIP + 1})]
     responder.announce([VIP + 1, VIP])
-    assert other.changes() == []
+    assert other.take_changes() == []
     responder.announce([VIP + 1, VIP + 2])
-    assert other.changes() == [(Remove, 0, {VIP}), (Add, 0, {VIP + 2})]
+    assert other.take_changes() == [(Remove, 0, {VIP}), (Add, 0, {VIP + 2})]
     responder.announce([])
-    assert other.changes() == [(Remove, 0, {VIP + 1, VIP + 2})]
+    assert other.take_changes() == [(Remove, 0, {VIP + 1, VIP + 2})]
 
 
 @pytest.mark.system
@@ -96,7 +96,7 @@ def test_a_change_is_told_once_and_the_last_word_counts(ends: tuple[Responder, O
     responder.set_members(["n2"], alive=True)
     responder.own([VIP], known=True)
     responder.own([VIP], known=True)
-    introduced, members, added = other.commands()
+    introduced, members, added = other.take_commands()
     assert isinstance(introduced, Introduce)
     assert (introduced.name, introduced.keys) == ("n1", (claim_key(b"k" * 32),))
     assert isinstance(members, Members)
@@ -106,14 +106,14 @@ def test_a_change_is_told_once_and_the_last_word_counts(ends: tuple[Responder, O
     responder.hand_over([VIP], "n2")
     responder.hand_over([VIP], "n3")
     responder.hand_over([VIP], None)
-    assert [command.to for command in other.commands() if isinstance(command, HandOver)] == [
+    assert [command.to for command in other.take_commands() if isinstance(command, HandOver)] == [
         name_hash("n2"),
         name_hash("n3"),
         ANYONE,
     ]
     responder.drop([VIP])
     responder.drop([VIP])
-    assert other.changes() == [(Remove, 0, {VIP})] * 2, "nothing is kept of an address that was dropped"
+    assert other.take_changes() == [(Remove, 0, {VIP})] * 2, "nothing is kept of an address that was dropped"
     assert (responder.name_of(name_hash("n2")), responder.name_of(b""), responder.name_of(b"abcd")) == (
         "n2",
         "",
@@ -129,11 +129,11 @@ def test_nothing_is_kept_of_an_address_that_was_taken_over(ends: tuple[Responder
         (State.IDLE, Reason.TAKEN_OVER, 1),
     ):
         responder.hand_over([VIP], "n2")
-        other.commands()
+        other.take_commands()
         other.tell(ClaimChanged(VIP, state, reason, b""))
         responder.take_events()
         responder.hand_over([VIP], "n2")
-        assert len(other.commands()) == again
+        assert len(other.take_commands()) == again
 
 
 @pytest.mark.system
@@ -141,7 +141,7 @@ def test_the_pace_is_told_before_any_address(ends: tuple[Responder, Other]) -> N
     responder, other = ends
     responder.pace(500)
     responder.own([VIP])
-    paced, added = other.commands()
+    paced, added = other.take_commands()
     assert isinstance(paced, Pace)
     assert paced.frames_per_s == 500
     assert isinstance(added, Add)
@@ -152,7 +152,7 @@ def test_address_of_another_family_is_refused(ends: tuple[Responder, Other]) -> 
     responder, other = ends
     with pytest.raises(ResponderError, match=r"^2001:2::1: ARP announces IPv4 addresses only$"):
         responder.announce([VIP, IPv6Address("2001:2::1")])
-    assert other.commands() == []
+    assert other.take_commands() == []
 
 
 @pytest.mark.system
@@ -160,7 +160,7 @@ def test_renewal(ends: tuple[Responder, Other]) -> None:
     responder, other = ends
     responder.renew()
     responder.renew()
-    first, second = other.commands()
+    first, second = other.take_commands()
     assert isinstance(first, Renew)
     assert isinstance(second, Renew)
     assert first.at <= second.at
@@ -172,16 +172,18 @@ def test_table_of_an_ended_lease_is_sent_again_only_when_the_caller_knows(
 ) -> None:
     responder, other = ends
     responder.announce([VIP])
-    other.commands()
+    other.take_commands()
     other.tell(LeaseExpired(1.0, 1))
     responder.announce([VIP, VIP + 1])
-    assert other.changes() == [(Add, 0, {VIP + 1})], "still the epoch that ended: the responder ignores it"
+    assert other.take_changes() == [(Add, 0, {VIP + 1})], (
+        "still the epoch that ended: the responder ignores it"
+    )
     assert responder.take_events() == [LeaseExpired(1.0, 1)]
     responder.renew()
-    (renewal,) = other.commands()
+    (renewal,) = other.take_commands()
     assert renewal.epoch == 1
     responder.announce([VIP])
-    assert other.changes() == [(Add, 1, {VIP})]
+    assert other.take_changes() == [(Add, 1, {VIP})]
 
 
 @pytest.mark.system
@@ -194,7 +196,7 @@ def test_never_blocks_and_catches_up(ends: tuple[Responder, Other]) -> None:
     responder.announce(wanted)
     told: set[IPv4Address] = set()
     for _ in range(1_000):
-        for kind, _, addresses in other.changes():
+        for kind, _, addresses in other.take_changes():
             assert kind is Add
             assert not told & addresses, "each address once"
             told |= addresses
@@ -264,7 +266,7 @@ def test_what_goes_first_is_told_first_and_another_turn_alone(ends: tuple[Respon
     responder.own([VIP], turn=4)
     responder.own([VIP + 1], known=True, turn=-4)
     responder.own([VIP], turn=LAST_TURN)
-    told = other.commands()
+    told = other.take_commands()
     assert [
         (command.addresses, command.known, command.turn) for command in told if isinstance(command, Add)
     ] == [
@@ -278,9 +280,9 @@ def test_what_goes_first_is_told_first_and_another_turn_alone(ends: tuple[Respon
 def test_forgetting_reaches_the_responder_and_drops_the_members_name(ends):
     responder, other = ends
     responder.set_members(["n2", "n3"], alive=False)
-    other.commands()
+    other.take_commands()
     responder.forget_members(["n2"])
     responder.forget_addresses([VIP])
-    members, addresses = other.commands()
+    members, addresses = other.take_commands()
     assert (members.names, addresses.addresses) == ((name_hash("n2"),), (VIP.packed,))
     assert [responder.name_of(name_hash(name)) for name in ("n2", "n3")] == [name_hash("n2").hex(), "n3"]

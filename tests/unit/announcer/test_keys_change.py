@@ -35,8 +35,8 @@ class Member:
     def use(self, now: float, *keys: bytes) -> None:
         self.core.receive_command(Introduce(0, now, self.signer.name, keys), now=now)
 
-    def hears(self, frames: list[bytes], now: float) -> list[bytes]:
-        """What it answers to frames."""
+    def receive(self, frames: list[bytes], now: float) -> list[bytes]:
+        """Give it frames, and return its answers."""
         answers = [self.core.receive_frame(2, frame, now=now) for frame in frames]
         return [answer for answer in answers if answer is not None]
 
@@ -51,8 +51,8 @@ class Member:
         self.core.take_outputs()
         return frames
 
-    def has(self, now: float) -> bool:
-        """Whether it answers a host that asks for the address."""
+    def probe(self, now: float) -> bool:
+        """Ask for the address as a host does, and return whether it answers."""
         asked = arp.encode(
             Said(b"\xff" * 6, b"\x02" * 6, 1, b"\x02" * 6, bytes([198, 18, 0, 99]), bytes(6), VIP)
         )
@@ -74,11 +74,12 @@ def test_it_gets_its_addresses_as_soon_as_the_other_has_the_later_key() -> None:
             for one, other in ((owner, starts), (starts, owner)):
                 frames = one.tick_and_take_frames(now)
                 while frames:
-                    frames = other.hears(frames, now)
+                    frames = other.receive(frames, now)
                     one, other = other, one  # noqa: PLW2901 - answers go back and forth
-            having = starts.has(now), owner.has(now)
-            silent_s += 0.0 if any(having) else STEP_S
-            if having == (True, False):
+            new_answers = starts.probe(now)
+            old_answers = owner.probe(now)
+            silent_s += 0.0 if new_answers or old_answers else STEP_S
+            if new_answers and not old_answers:
                 taken.append(now)
 
     def tell(member: Member, command: Command) -> None:
@@ -116,7 +117,8 @@ def test_each_of_three_keys_is_heard_in_the_rounds_of_one_announcement() -> None
             if trailer is not None and trailer.kind is Kind.ANNOUNCEMENT and isinstance(heard, Said):
                 trailers.append((heard, trailer))
     for key in keys:
-        assert any(Signer("n1", [key]).try_accept(*said) for said in trailers)
+        accepted = [Signer("n1", [key]).try_accept(*said) for said in trailers]
+        assert any(accepted)
 
 
 def test_who_was_heard_with_the_later_key_is_answered_in_it() -> None:
@@ -125,21 +127,21 @@ def test_who_was_heard_with_the_later_key_is_answered_in_it() -> None:
     earlier = Signer("n3", [EARLIER])
     frame = Said(b"\xff" * 6, HOME.mac, 2, HOME.mac, VIP, bytes(6), VIP)
 
-    def understood(by: Signer, data: bytes) -> bool:
+    def try_deliver(to: Signer, data: bytes) -> bool:
         trailer = signed.read(arp.trailer(data))
         assert trailer is not None
-        return by.try_accept(frame, trailer)
+        return to.try_accept(frame, trailer)
 
-    assert understood(earlier, both.sign(frame, Kind.OFFER, to=later.hash))
-    assert understood(both, later.sign(frame, Kind.HELLO, flags=FLAG_GO))
-    assert understood(later, both.sign(frame, Kind.OFFER, to=later.hash))
-    assert understood(earlier, both.sign(frame, Kind.OFFER, to=earlier.hash))
+    assert try_deliver(earlier, both.sign(frame, Kind.OFFER, to=later.hash))
+    assert try_deliver(both, later.sign(frame, Kind.HELLO, flags=FLAG_GO))
+    assert try_deliver(later, both.sign(frame, Kind.OFFER, to=later.hash))
+    assert try_deliver(earlier, both.sign(frame, Kind.OFFER, to=earlier.hash))
     for said in (
         both.sign_for_all(frame, Kind.ANNOUNCEMENT),
         [both.sign_rotating(frame, Kind.ANNOUNCEMENT, turn) for turn in (0, 1)],
     ):
         for one in (earlier, later):
-            assert [understood(one, data) for data in said].count(True) == 1
+            assert [try_deliver(one, data) for data in said].count(True) == 1
 
 
 def test_what_goes_to_everybody_is_signed_once_where_all_were_heard_with_our_first_key() -> None:
@@ -156,20 +158,21 @@ def test_what_goes_to_everybody_is_signed_once_where_all_were_heard_with_our_fir
         assert trailer is not None
         assert ours.try_accept(frame, trailer)
 
-    def understood(by: Signer, data: bytes) -> bool:
+    def try_deliver(to: Signer, data: bytes) -> bool:
         trailer = signed.read(arp.trailer(data))
         assert trailer is not None
-        return by.try_accept(frame, trailer)
+        return to.try_accept(frame, trailer)
 
     for peer in peers.values():
         meet(peer)
     (said,) = ours.sign_for_all(frame, Kind.HELLO, to=listeners)
-    assert all(understood(peer, said) for peer in peers.values())
+    for peer in peers.values():
+        assert try_deliver(peer, said)
     small = Signer("n4", [second])
     meet(small)
     assert len(ours.sign_for_all(frame, Kind.HELLO, to=listeners)) == 1, "it is in the ring no more"
     said_to_all = ours.sign_for_all(frame, Kind.HELLO, to=listeners | {small.hash})
-    assert [understood(small, data) for data in said_to_all] == [True, False], "our first comes last"
+    assert [try_deliver(small, data) for data in said_to_all] == [True, False], "our first comes last"
     in_turn = [ours.sign_rotating(frame, Kind.HELLO, turn, to=listeners | {small.hash}) for turn in (0, 1)]
     assert in_turn == said_to_all
 
@@ -181,7 +184,7 @@ def test_a_hello_costs_a_second_frame_only_while_somebody_may_need_it() -> None:
     own = bytes([198, 18, 0, 12])
     mac = bytes([2, 0, 0, 0, 0, 2])
     hello = Said(b"\xff" * 6, mac, 1, mac, own, bytes(6), own)
-    member.hears([other.sign(hello, Kind.HELLO)], 0.1)
+    member.receive([other.sign(hello, Kind.HELLO)], 0.1)
     member.core.receive_command(Members(0, 0.1, True, (other.hash,)), now=0.1)
     member.tick_and_take_frames(0.1)
     said = [frame for step in range(1, 700) for frame in member.tick_and_take_frames(0.1 + step * 0.1)]
@@ -203,7 +206,7 @@ def test_members_that_hold_both_keys_end_up_with_the_first_one_and_one_frame() -
             frames = speaker.tick_and_take_frames(now)
             said += [(now, frame) for frame in frames]
             while frames:
-                frames = listener.hears(frames, now)
+                frames = listener.receive(frames, now)
                 said += [(now, frame) for frame in frames]
                 speaker, listener = listener, speaker  # noqa: PLW2901 - answers go back and forth
     heard = [(now, arp.parse(frame), signed.read(arp.trailer(frame))) for now, frame in said if now > 32.0]
@@ -216,9 +219,6 @@ def test_members_that_hold_both_keys_end_up_with_the_first_one_and_one_frame() -
     assert len(hellos) == 2, "each says one"
     assert len(signs) > 20, "they ask each other where they are"
     first = Signer("n3", keys[:1])
-    answers = [
-        frame
-        for _, frame, trailer in signs
-        if trailer.kind is Kind.HELLO and first.try_accept(frame, trailer)
-    ]
-    assert len(answers) == len(hellos), "in the first key"
+    for _, frame, trailer in signs:
+        if trailer.kind is Kind.HELLO:
+            assert first.try_accept(frame, trailer), "in the first key"

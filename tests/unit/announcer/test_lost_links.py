@@ -259,7 +259,8 @@ def test_an_address_waits_for_its_link_that_was_down_at_the_start() -> None:
     bench.core.set_down([HOME], now=bench.now)
     bench.core.receive_command(Add(0, bench.now, (VIP,)), now=bench.now)
     bench.run(5.0)
-    assert (bench.sent, bench.ask(interface=ETH1)) == ([], None)
+    assert bench.ask(interface=ETH1) is None
+    assert bench.sent == []
     bench.core.set_interfaces([HOME, ETH1], now=bench.now)
     bench.run(5.0)
     assert bench.ask() is not None

@@ -27,7 +27,8 @@ def test_what_was_not_told_after_all_is_told_the_next_time() -> None:
     events = made()
     assert events.tell(ONE, 0.0) == 0
     events.forget(ONE)
-    assert [events.tell(ONE, 1.0), events.tell(ONE, AGAIN_S + 0.5)] == [0, None]
+    assert events.tell(ONE, 1.0) == 0
+    assert events.tell(ONE, AGAIN_S + 0.5) is None
 
 
 def test_made_up_macs_cost_bounded_memory_and_no_repetition() -> None:

@@ -27,11 +27,11 @@ def bench() -> Bench:
     made.core.take_control_frames()
     made.sent.clear()
     made.run(1.0)
-    assert announced(made) == set()
+    assert take_announced(made) == set()
     return made
 
 
-def announced(bench: Bench) -> set[bytes]:
+def take_announced(bench: Bench) -> set[bytes]:
     sent = bench.sent
     bench.sent = []
     return {frame.sender_ip for frame in sent if frame.destination == arp.BROADCAST}
@@ -40,12 +40,12 @@ def announced(bench: Bench) -> set[bytes]:
 def test_a_hello_of_a_member_that_was_given_up_has_everything_announced_once_more(bench: Bench) -> None:
     bench.say(HELLO)
     bench.run(1.0)
-    assert announced(bench) == {VIP, OTHER}
+    assert take_announced(bench) == {VIP, OTHER}
     bench.run(10.0)
     bench.sent.clear()
     bench.say(HELLO)
     bench.run(1.0)
-    assert announced(bench) == set(), "it does not hear our questions"
+    assert take_announced(bench) == set(), "it does not hear our questions"
 
 
 def test_who_is_answered_by_such_a_member_says_hello_to_all(bench: Bench) -> None:
@@ -61,4 +61,4 @@ def test_who_is_answered_by_such_a_member_says_hello_to_all(bench: Bench) -> Non
     ]
     assert [one.kind for one in trailers if one is not None] == [Kind.HELLO]
     bench.run(1.0)
-    assert announced(bench) == {VIP, OTHER}
+    assert take_announced(bench) == {VIP, OTHER}

@@ -24,4 +24,5 @@ HELLO = Said(BROADCAST, MAC, REQUEST, MAC, OWN, bytes(6), OWN)
 )
 def test_only_the_rhythm_of_hellos_counts(frame, times, hellos):
     heard = StrippedHellos()
-    assert [at for at in times if heard.hear(1, frame, at)] == hellos
+    for at in times:
+        assert bool(heard.hear(1, frame, at)) == (at in hellos), at

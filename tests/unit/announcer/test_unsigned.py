@@ -69,9 +69,9 @@ class Segment:
         self.clears = clears
         self.members = [Member(number) for number in range(1, count + 1)]
         for member in self.members:
-            self.starts(member)
+            self.introduce(member)
 
-    def starts(self, member: Member) -> None:
+    def introduce(self, member: Member) -> None:
         self.tell(member, Introduce(0, self.now, member.name, (b"key",)))
         others = [other for other in self.members if other is not member]
         self.tell(member, Locate(0, self.now, False, tuple((o.name, o.address) for o in others)))
@@ -122,21 +122,22 @@ class Segment:
                 or said.destination not in (arp.BROADCAST, member.mac)
             ):
                 continue
-            for reply in (member.hear(cleared, self.now), member.kernel(cleared)):
+            of_responder = member.hear(cleared, self.now)
+            for reply in (of_responder, member.kernel(cleared)):
                 if reply is not None:
                     self._send(member, reply)
 
-    def owners(self) -> list[str]:
+    def probe_owners(self) -> list[str]:
         asked = arp.encode(Said(arp.BROADCAST, ROUTER_MAC, 1, ROUTER_MAC, ROUTER, bytes(6), VIP))
-        answers = [(m.name, m.core.receive_frame(2, asked, now=self.now)) for m in self.members if m.up]
-        return [name for name, answer in answers if answer is not None]
+        answers = {m.name: m.core.receive_frame(2, asked, now=self.now) for m in self.members if m.up}
+        return [name for name, answer in answers.items() if answer is not None]
 
 
 def owned_by_first(count: int = 2) -> Segment:
     segment = Segment(count)
     segment.tell(segment.members[0], Add(0, segment.now, (VIP,)))
     segment.run(2.0)
-    assert segment.owners() == ["n1"]
+    assert segment.probe_owners() == ["n1"]
     return segment
 
 
@@ -145,13 +146,13 @@ def test_who_starts_waits_for_the_member_that_has_the_address_and_gets_it_when_t
     first, second = segment.members
     segment.tell(second, Add(0, segment.now, (VIP,)))
     segment.run(3.0)
-    assert segment.owners() == ["n1"]
+    assert segment.probe_owners() == ["n1"]
     assert second.states[-1] is State.HELD
     segment.tell(first, HandOver(0, segment.now, name_hash("n2"), (VIP,)))
     for _ in range(100):
         segment.run(STEP_S)
-        assert segment.owners(), "it is answered for all the way"
-    assert segment.owners() == ["n2"]
+        assert segment.probe_owners(), "it is answered for all the way"
+    assert segment.probe_owners() == ["n2"]
     assert first.foreign == second.foreign == []
 
 
@@ -162,7 +163,7 @@ def test_the_death_of_who_holds_it_costs_no_minute() -> None:
     segment.run(2.0)
     first.up = False
     segment.run(1.2)
-    assert segment.owners() == ["n2"]
+    assert segment.probe_owners() == ["n2"]
 
 
 @pytest.mark.parametrize("known", [False, True])
@@ -173,8 +174,8 @@ def test_who_leaves_gives_it_to_whoever_asks(known: bool) -> None:
     segment.tell(second, Add(0, segment.now, (VIP,), known))
     for _ in range(30):
         segment.run(STEP_S)
-        assert segment.owners()
-    assert segment.owners() == ["n2"]
+        assert segment.probe_owners()
+    assert segment.probe_owners() == ["n2"]
 
 
 def test_a_switch_may_begin_to_clear_the_padding_while_members_know_each_other() -> None:
@@ -185,7 +186,7 @@ def test_a_switch_may_begin_to_clear_the_padding_while_members_know_each_other()
     segment.clears = True
     starts = Member(2, segment.now)
     segment.members[1] = starts
-    segment.starts(starts)
+    segment.introduce(starts)
     segment.run(0.1)
     segment.tell(starts, Add(0, segment.now, (VIP,)))
     segment.run(1.0)
@@ -193,7 +194,7 @@ def test_a_switch_may_begin_to_clear_the_padding_while_members_know_each_other()
     assert State.CONFLICTED not in starts.states, "it waits until it knows who answers"
     segment.tell(first, HandOver(0, segment.now, name_hash("n2"), (VIP,)))
     segment.run(1.0)
-    assert segment.owners() == ["n2"]
+    assert segment.probe_owners() == ["n2"]
 
 
 def test_a_member_that_the_ring_has_elsewhere_is_a_stranger_whose_death_costs_two_seconds() -> None:
@@ -206,10 +207,11 @@ def test_a_member_that_the_ring_has_elsewhere_is_a_stranger_whose_death_costs_tw
     segment.tell(second, Members(0, segment.now, True, (name_hash("n1"),)))
     segment.tell(second, Add(0, segment.now, (VIP,)))
     segment.run(40.0)
-    assert (segment.owners(), second.states[-1]) == (["n1"], State.CONFLICTED)
+    assert segment.probe_owners() == ["n1"]
+    assert second.states[-1] is State.CONFLICTED
     first.up = False
     segment.run(2.2)
-    assert segment.owners() == ["n2"]
+    assert segment.probe_owners() == ["n2"]
 
 
 def test_kernels_with_the_address_on_lo_hold_nothing() -> None:
@@ -220,7 +222,7 @@ def test_kernels_with_the_address_on_lo_hold_nothing() -> None:
     segment.run(1.0)
     segment.tell(first, Add(0, segment.now, (VIP,)))
     segment.run(0.3)
-    assert segment.owners() == ["n1"]
+    assert segment.probe_owners() == ["n1"]
 
 
 def test_a_stranger_gets_no_address_for_the_sake_of_lost_signatures() -> None:
@@ -233,7 +235,7 @@ def test_a_stranger_gets_no_address_for_the_sake_of_lost_signatures() -> None:
     for _ in range(20):
         first.hear(arp.encode(gratuitous(arp.REQUEST, mac=mac, address=VIP)), segment.now)
         segment.run(0.1)
-    assert segment.owners() == ["n1"]
+    assert segment.probe_owners() == ["n1"]
     assert [(event.who, event.mac) for event in first.foreign] == [(Who.HOST, mac)]
     assert stranger.states == []
 
@@ -250,10 +252,10 @@ def test_of_two_owners_one_stays() -> None:
     first.cut = True
     segment.tell(second, Add(0, segment.now, (VIP,), known=True))
     segment.run(0.5)
-    assert segment.owners() == ["n1", "n2"]
+    assert segment.probe_owners() == ["n1", "n2"]
     first.cut = False
     segment.run(15.0)
-    assert len(segment.owners()) == 1
+    assert len(segment.probe_owners()) == 1
 
 
 def test_an_echo_carries_a_nonce_and_one_bit() -> None:

@@ -103,7 +103,7 @@ def test_a_series_is_played_in_its_variant():
 
 
 @pytest.fixture
-def recorded(tmp_path, monkeypatch):
+def write_results(tmp_path, monkeypatch):
     """Writes results as those of an earlier commit.
 
     Returns what is played from then on, always with the usual figures.
@@ -125,23 +125,24 @@ def recorded(tmp_path, monkeypatch):
     return write
 
 
-def test_a_run_that_is_played_again_is_judged_by_the_later_run(recorded):
+def test_a_run_that_is_played_again_is_judged_by_the_later_run(write_results):
     variant = PAIRWISE[0]
-    played = recorded(found(variant, "restart", failed=1))
-    assert services.main(["--again"]) == services.main(["--again"]) == 0
+    played = write_results(found(variant, "restart", failed=1))
+    for _ in range(2):
+        assert services.main(["--again"]) == 0
     assert played == [(str(variant), "restart")]
 
 
-def test_a_failed_run_counts_until_it_is_played_again(recorded, monkeypatch):
-    played = recorded(found(PAIRWISE[0], "restart", failed=1))
+def test_a_failed_run_counts_until_it_is_played_again(write_results, monkeypatch):
+    played = write_results(found(PAIRWISE[0], "restart", failed=1))
     assert services.main(["--case=restart", str(PAIRWISE[0])]) == 1
     assert played == [(str(PAIRWISE[0]), "restart")]
     monkeypatch.setattr(services, "play", lambda *_: [])
     assert services.main(["--again"]) == 1
 
 
-def test_the_short_form_plays_every_case_once(recorded):
-    played = recorded(found(PAIRWISE[0], "restart", failed=1))
+def test_the_short_form_plays_every_case_once(write_results):
+    played = write_results(found(PAIRWISE[0], "restart", failed=1))
     assert services.main(["--short"]) == 0
     assert [case for name, case in played if name != f"{OFF}-1"] == list(CASES)
 
@@ -190,8 +191,8 @@ def test_ci_repeats_a_slow_death_in_new_labs_and_judges_the_median(times, status
     assert labs[1:] == [["owner-dies"]] * (len(times) - 1)
 
 
-def test_a_trial_plays_everything_and_needs_no_earlier_results(recorded, tmp_path):
-    played = recorded({})
+def test_a_trial_plays_everything_and_needs_no_earlier_results(write_results, tmp_path):
+    played = write_results({})
     tmp_path.rmdir()
     assert services.main(["--trial"]) == 0
     assert {(name, case) for name, one in SERIES.items() for case in one.cases} == set(played)
@@ -199,7 +200,7 @@ def test_a_trial_plays_everything_and_needs_no_earlier_results(recorded, tmp_pat
     assert not tmp_path.exists()
 
 
-def test_the_published_table_counts_a_bad_run_and_names_missing_ones(recorded, tmp_path, monkeypatch):
+def test_the_published_table_counts_a_bad_run_and_names_missing_ones(write_results, tmp_path, monkeypatch):
     times = [0.4, 9.0, 0.5]
 
     def play(_name, variant, _cases):

@@ -69,7 +69,8 @@ def test_a_trial_repeats_a_slow_run_and_judges_the_median(arguments, times, stat
     monkeypatch.setattr(website, "play", play)
     monkeypatch.setattr(website.services, "fresh_facts", lambda: Facts("0123456789ab", "v1.34.3", ()))
     args = website.parse(arguments)
-    assert (website.measure(args, labs_for(args.cases, args.runs), None), due) == (status, [])
+    assert website.measure(args, labs_for(args.cases, args.runs), None) == status
+    assert due == []
 
 
 def test_a_trial_repeats_only_the_slow_case_and_keeps_the_reporter_off(monkeypatch):

@@ -48,7 +48,7 @@ class Routers:
         self.table.receive(Datagram(data, key.peer, key.local or "198.18.0.1", ttl, multihop, key.vrf), now)
         return self.table.take_outputs()
 
-    def up(self, key):
+    def bring_up(self, key):
         self.hear(key, State.DOWN, yours=0)
         return self.hear(key, State.UP, yours=self.numbers[key])
 
@@ -70,7 +70,7 @@ def test_a_session_is_found_by_address_first_and_then_by_its_number():
     routers = Routers()
     assert len(set(routers.numbers.values())) == 3
     for key in SESSIONS:
-        (report,) = reports(routers.up(key))
+        (report,) = reports(routers.bring_up(key))
         assert (report.key, report.path, report.received, report.ups) == (key, Path.UP, 2, 1)
         assert (report.downs, report.reason) == (0, "")
 
@@ -112,7 +112,7 @@ def test_a_peer_with_ever_other_nonsense_is_told_of_a_few_times():
 def test_unchanged_sessions_go_on_and_the_others_say_goodbye():
     routers = Routers()
     for key in SESSIONS:
-        routers.up(key)
+        routers.bring_up(key)
     changed = {NEAR: SessionConfig(), FAR: SessionConfig(multihop=False)}
     routers.table.want(changed, START)
     outputs = routers.table.take_outputs()
@@ -125,7 +125,7 @@ def test_unchanged_sessions_go_on_and_the_others_say_goodbye():
 
 def test_other_intervals_leave_a_session_up():
     routers = Routers()
-    routers.up(NEAR)
+    routers.bring_up(NEAR)
     routers.table.want(SESSIONS | {NEAR: SessionConfig(transmit_interval_ms=100)}, START)
     assert routers.table.take_outputs() == []
     routers.table.handle_timer(START + 0.5)
@@ -137,7 +137,7 @@ def test_other_intervals_leave_a_session_up():
 
 def test_counters_are_told_now_and_then_and_a_loss_at_once():
     routers = Routers({NEAR: SessionConfig()})
-    routers.up(NEAR)
+    routers.bring_up(NEAR)
     routers.hear(NEAR, State.UP, yours=routers.numbers[NEAR], now=START + 0.5)
     routers.table.handle_timer(START + 2)
     (lost,) = reports(routers.table.take_outputs())
@@ -153,7 +153,7 @@ def sent(outputs):
 
 def test_every_packet_says_that_silence_is_no_restart():
     routers = Routers()
-    assert {one.independent for _, one in sent(routers.outputs + routers.up(NEAR))} == {True}
+    assert {one.independent for _, one in sent(routers.outputs + routers.bring_up(NEAR))} == {True}
 
 
 @pytest.mark.parametrize(
@@ -162,7 +162,7 @@ def test_every_packet_says_that_silence_is_no_restart():
 def test_only_frr_that_checks_the_c_bit_gets_the_f_bit_unasked(independent, echo_us, final):
     routers = Routers({NEAR: SessionConfig()})
     packets = []
-    routers.up(NEAR)
+    routers.bring_up(NEAR)
     fields = {"yours": routers.numbers[NEAR], "independent": independent, "required_echo_rx_us": echo_us}
     for step in range(1, 5):
         routers.hear(NEAR, State.UP, final=True, now=START + step / 2, **fields)
@@ -288,7 +288,7 @@ def test_an_error_is_reported_again_only_after_the_session_was_up_or_the_error_h
 
     assert fail("a", key=OTHER) == []
     assert fail("a", "b", "a") == ["a", "b"]
-    routers.up(NEAR)
+    routers.bring_up(NEAR)
     assert fail("a", "b") == ["a", "b"]
     assert problems_of(routers.run(1)) == ["b"], "the report of the loss"
     assert fail("a") == []
@@ -320,7 +320,7 @@ def test_discriminators_are_random_unique_and_never_zero():
 
 def test_a_removed_session_is_forgotten_and_the_others_are_still_found():
     routers = Routers()
-    routers.up(NEAR)
+    routers.bring_up(NEAR)
     routers.table.want({NEAR: SessionConfig()}, START)
     routers.table.take_outputs()
     assert routers.hear(OTHER, State.UP, yours=routers.numbers[OTHER], ttl=1) == []

@@ -143,4 +143,6 @@ def test_without_a_session_nothing_is_sent_or_reported():
     outgoing, _ = begun({V4: Route(), V6: Route()}, own={Family.IPV4: OWN4})
     outgoing.begin(None)
     outgoing.set_own({})
-    assert (list(outgoing.take_messages()), outgoing.not_advertised, outgoing.take_news()) == ([], set(), {})
+    assert list(outgoing.take_messages()) == []
+    assert outgoing.not_advertised == set()
+    assert outgoing.take_news() == {}

@@ -85,13 +85,15 @@ def test_only_the_next_attempt_is_due_between_two_connections():
     session.routes_changed(START)
     session.addresses_changed({}, Missing(side.own[Family.IPV4], source=True), START)
     assert session.next_deadline() == due
-    session.handle_timer(connect(side, GREETING) + ADDRESS_GRACE_S)
+    now = connect(side, GREETING)
+    session.handle_timer(now + ADDRESS_GRACE_S)
     assert session.state is State.ESTABLISHED
 
 
 def reject_next_connection(side):
     """The reason and its class, if the peer closes the next connection at once."""
-    side.session.closed("reset", connect(side))
+    now = connect(side)
+    side.session.closed("reset", now)
     changed = side.session.take_outputs()[-1]
     return changed.reason, changed.ending
 
@@ -114,7 +116,8 @@ def test_a_notification_explains_rejections_until_an_attempt_ends_otherwise(
     said = side.session.last_error
     assert reject_next_connection(side) == (said, ending)
     if established:
-        session.closed("broken", connect(side, GREETING))
+        now = connect(side, GREETING)
+        session.closed("broken", now)
     else:
         now = session.next_deadline()
         session.handle_timer(now)
@@ -127,7 +130,8 @@ def test_a_notification_explains_rejections_until_an_attempt_ends_otherwise(
 def test_a_lost_address_resets_the_backoff_and_explains_no_rejection(source, use):
     side = started()
     for _ in RETRY_S:
-        side.session.closed("reset", connect(side, OPEN))
+        now = connect(side, OPEN)
+        side.session.closed("reset", now)
     now = connect(side, GREETING)
     side.session.addresses_changed({}, Missing(side.own[Family.IPV4], source), now)
     now = now + ADDRESS_GRACE_S

@@ -176,7 +176,10 @@ def test_another_connection_that_was_kept_is_an_error_where_it_lasts():
     kept = encode_notification(cease(Cease.COLLISION))
     errors = []
     for number in range(BUSY_ATTEMPTS + 1):
-        side.session.start(START) if not number else side.session.handle_timer(START + 20 * number)
+        if number:
+            side.session.handle_timer(START + 20 * number)
+        else:
+            side.session.start(START)
         side.session.connected(side.own, IPv4Address("198.18.0.1"), START + 20 * number)
         side.session.receive(kept, START + 20 * number)
         errors.append(side.session.last_error)
@@ -206,7 +209,7 @@ def test_the_same_router_id_within_one_as_is_refused():
     assert side.notifications() == [Notification(Code.OPEN, 3)]
 
 
-def attempts(side, seconds, fail):
+def run_and_measure_pauses(side, seconds, fail):
     """When a side tries to connect, where every attempt fails at once."""
     now = START
     found = []
@@ -222,13 +225,15 @@ def attempts(side, seconds, fail):
 
 
 def test_a_peer_that_refuses_is_tried_less_and_less_often():
-    pauses = attempts(in_state(State.IDLE), 120, lambda session, now: session.refused("refused", now))
+    pauses = run_and_measure_pauses(
+        in_state(State.IDLE), 120, lambda session, now: session.refused("refused", now)
+    )
     for pause, wanted in zip(pauses, [*RETRY_S, *[RETRY_S[-1]] * 99], strict=False):
         assert 0.75 * wanted <= pause <= wanted
 
 
 def test_a_silent_peer_is_given_up_and_tried_again():
-    pauses = attempts(in_state(State.IDLE), 60, lambda _session, _now: None)
+    pauses = run_and_measure_pauses(in_state(State.IDLE), 60, lambda _session, _now: None)
     assert CONNECT_WAIT_S < pauses[0] <= CONNECT_WAIT_S + RETRY_S[0]
     side = in_state(State.OPEN_SENT)
     assert side.session.next_deadline() == START + OPEN_WAIT_S

@@ -31,7 +31,8 @@ def child(monkeypatch):
 
 
 def test_a_child_that_sleeps_or_is_stopped_hangs_after_three_checks(child):
-    assert (child.run_checks(SILENT_CHECKS - 1), child.run_checks(1)) == (False, True)
+    assert child.run_checks(SILENT_CHECKS - 1) is False
+    assert child.run_checks(1) is True
 
 
 def test_early_checks_do_not_count(child):

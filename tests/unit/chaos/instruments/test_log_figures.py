@@ -66,8 +66,8 @@ def test_first_takes_the_earliest_matching_line() -> None:
         {"ts": ts(FAULT + 5.05), "event": "ownerChanged", "ip": "198.18.1.1", "owner": "n3"},
     ) + log("n3", {"ts": ts(FAULT + 3), "event": "memberDead", "member": "n2"})
 
-    def at(**fields: str) -> float:
-        found = log_figures.first(entries, {fields.pop("event")}, since=FAULT, **fields)
+    def at(event: str, **fields: str) -> float:
+        found = log_figures.first(entries, {event}, since=FAULT, **fields)
         assert found is not None
         return round(found.at - FAULT, 3)
 

@@ -36,7 +36,8 @@ def test_a_long_run_forgets_the_back_off() -> None:
     backoff = RestartBackoff(10.0, 300.0)
     for _ in range(3):
         backoff.take_pause(1.0)
-    assert [backoff.take_pause(601.0), backoff.take_pause(1.0)] == [0, 10]
+    assert backoff.take_pause(601.0) == 0
+    assert backoff.take_pause(1.0) == 10
 
 
 def test_probes_count_to_their_thresholds() -> None:
