@@ -30,9 +30,10 @@ def page(name: str) -> str:
 
 
 def examples(text: str) -> list[dict]:
-    """Return the YAML documents in a page's blocks: values and objects. Commands are in blocks without a language."""
+    """Return the YAML documents in a page's blocks: values and objects. Blocks of commands are left out."""
     blocks = re.findall(r"^```(\w*)\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
-    return [each for language, block in blocks if language for each in yaml.safe_load_all(block)]
+    texts = [block for language, block in blocks if language not in ("", "sh")]
+    return [document for text in texts for document in yaml.safe_load_all(text)]
 
 
 def values_in(documents: list[dict]) -> dict:

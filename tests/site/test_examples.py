@@ -298,7 +298,8 @@ def is_default(setting: str) -> bool:
 @pytest.mark.parametrize("called", calls("helm"))
 def test_helm_takes_the_flags_and_each_value_has_an_effect(called: list[list[str]], helm: Helm) -> None:
     for arguments in called:
-        helm(*arguments, "--help")
+        # Helm parses a flag's number even when it is asked for help.
+        helm(*(word.replace("${REVISION:?}", "1") for word in arguments), "--help")
         # A value may have its effect only together with those before it.
         earlier: list[str] = []
         for value in re.findall(r"--set[ =](\S+)", " ".join(arguments)):

@@ -82,7 +82,8 @@ def test_lock_files_have_hashes_and_no_addresses(name: str) -> None:
 
 @pytest.mark.system
 def test_every_make_target_has_a_line_of_help() -> None:
-    shown = subprocess.run(["make", "help"], cwd=ROOT, capture_output=True, text=True, check=True).stdout
+    command = ["make", "--no-print-directory", "help"]
+    shown = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True).stdout
     for target in ("setup", "image", "push", "docs", "demo", "lab", "test", "bench", "lint"):
         assert re.search(rf"^  {target} +\S", shown, re.MULTILINE), target
     assert shown.startswith("Get started:\n  help ")
