@@ -16,7 +16,7 @@ from typing import Final
 import msgspec
 
 from bench.facts import commit
-from bench.limits import Limit, failures
+from bench.limits import Limit, report_limits
 from chaos.results import Figure, figure, to_json
 from cluster.config.model import Config, Pool
 from cluster.objects import (
@@ -180,7 +180,7 @@ def main() -> int:
     ]
     if args.json:
         args.json.write_text(to_json(Facts(measured, ADDRESSES, MEMBERS, tuple(rows), tuple(limits))))
-    return failures(limits)
+    return report_limits(limits)
 
 
 if __name__ == "__main__":

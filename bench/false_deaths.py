@@ -13,7 +13,7 @@ from functools import partial
 from pathlib import Path
 
 from bench import facts, ring_faults
-from bench.limits import Limit, failures
+from bench.limits import Limit, report_limits
 from chaos.released import LATEST, sources
 
 
@@ -43,7 +43,7 @@ def main() -> int:
         for case in ring_faults.FAULTS:
             rows[case] = list(pool.map(partial(count, case, args.seed, args.runs), versions))
             before, today = rows[case]
-            code |= failures([Limit(case, today, before, "rings")])
+            code |= report_limits([Limit(case, today, before, "rings")])
     if args.json:
         facts.write(
             args.json, measured, {"release": LATEST, "seed": args.seed, "runs": args.runs, "rows": rows}

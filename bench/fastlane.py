@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from bench.facts import commit
-from bench.limits import Limit, failures
+from bench.limits import Limit, report_limits
 from chaos.results import to_json
 from gossip.config import SwimConfig
 from gossip.fastconfig import FastLaneConfig
@@ -90,7 +90,7 @@ def main(argv: list[str] | None = None) -> int:
             row = measure(members, name, args.runs, args.seed)
             rows.append(row)
             what = f"{members} members, {name}"
-            code |= failures(
+            code |= report_limits(
                 [
                     Limit(what, median(row.seconds), detector.limit_s, "simulated s"),
                     Limit(

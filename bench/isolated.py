@@ -10,7 +10,7 @@ from typing import TypeVar
 import msgspec
 
 from bench.facts import commit
-from bench.limits import failures
+from bench.limits import report_limits
 from bench.yard import enter
 from chaos.results import to_json
 
@@ -48,5 +48,5 @@ def main(
     found = facts(measured, load, rows, quick=args.quick)
     if args.json:
         args.json.write_text(to_json(found))
-    code = failures(found.limits())
+    code = report_limits(found.limits())
     return 0 if args.quick else code

@@ -53,7 +53,7 @@ def exceeded(limits: Iterable[Limit]) -> list[str]:
     return [limit.line() for limit in limits if not limit.kept]
 
 
-def failures(limits: Iterable[Limit]) -> int:
+def report_limits(limits: Iterable[Limit]) -> int:
     """Print every limit; 1 if one has failed, else 0."""
     code = 0
     for limit in limits:

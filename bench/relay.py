@@ -26,7 +26,7 @@ import msgspec
 
 from bench import relay_planning, relay_sync, relay_traffic, relay_verdict
 from bench.facts import commit
-from bench.limits import Limit, failures
+from bench.limits import Limit, report_limits
 from bench.processes import Reading, usage
 from bench.relay_traffic import CONTROL, DEFAULT, NO_LISTS, OFF, SPREAD
 from bench.speaker_rest import RELAY_MB
@@ -258,7 +258,7 @@ def main(argv: list[str] | None = None) -> int:
     if args.json:
         args.json.write_text(to_json(facts))
     show(facts)
-    code = failures(
+    code = report_limits(
         [*facts.limits(), *(relay_planning.limits(size.addresses, size.verdicts) if rows else ())]
     )
     return 0 if args.quick else code

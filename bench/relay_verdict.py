@@ -93,7 +93,7 @@ class Speaker:
     def start(self, decisions: Decisions) -> float:
         """Milliseconds until the first rules are in the kernel."""
         began = time.monotonic()
-        self.core.decided(decisions, began)
+        self.core.apply_decisions(decisions, began)
         self._run(lambda: self.core.complete)
         return (self.applied[1] - began) * 1000
 

@@ -24,7 +24,7 @@ import anyio
 import msgspec
 
 from bench.facts import commit
-from bench.limits import Limit, failures
+from bench.limits import Limit, report_limits
 from bench.objects import NAMESPACE
 from bench.processes import peak_mb
 from bench.yard import Host, Yard, enter, ip, until
@@ -204,7 +204,7 @@ def main(argv: list[str] | None = None) -> int:
     )
     if args.json:
         args.json.write_text(to_json(Facts(measured, doomed, tuple(runs), limits)))
-    return failures(limits)
+    return report_limits(limits)
 
 
 if __name__ == "__main__":

@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from bench.facts import commit
-from bench.limits import Limit, failures
+from bench.limits import Limit, report_limits
 from bench.objects import POOLS
 from bench.processes import Reading, Usage, usage
 from bench.side_by_side import Turns, side_by_side
@@ -304,7 +304,7 @@ def main() -> int:
         args.json.write_text(
             to_json(Facts(measured, args.settle, args.seconds, NODES, tuple(rows)), digits=6)
         )
-    return failures([limit for row in rows for limit in row.limits])
+    return report_limits([limit for row in rows for limit in row.limits])
 
 
 if __name__ == "__main__":

@@ -116,7 +116,7 @@ class Speaker(relay_verdict.Speaker):
         self.core.member_changed(relay_verdict.member(name, state), time.monotonic())
         self._decider.set_members([each for each in self._names if each != name or state.present], "bench")
         while self._decider.pending:
-            self.core.decided(self._decider.take(time.monotonic()), time.monotonic())
+            self.core.apply_decisions(self._decider.take(time.monotonic()), time.monotonic())
         self._run(lambda: self._changed_at is not None)
 
     def _perform(self, outputs: list, now: float) -> None:

@@ -399,7 +399,9 @@ class SwimNode:
         """The peer closed the stream (`error` None), or it could not be opened or broke."""
         self._exchanges.handle_end(stream, error, now)
 
-    def wire_evidence(self, name: str, answer: WireAnswer, *, own_link_proven: bool, now: float) -> None:
+    def receive_wire_evidence(
+        self, name: str, answer: WireAnswer, *, own_link_proven: bool, now: float
+    ) -> None:
         """Pass in the result of an ARP or NDP probe that `MemberDoubtful` requested.
 
         Args:
@@ -409,7 +411,10 @@ class SwimNode:
             now: monotonic seconds.
         """
         if self._lane is not None:
-            self._lane.monitor.wire_evidence(name, answer, own_link_proven=own_link_proven, now=now)
+            self._lane.monitor.receive_wire_evidence(name, answer, own_link_proven=own_link_proven, now=now)
+
+    wire_evidence = receive_wire_evidence
+    """The released name of `receive_wire_evidence`."""
 
     def give_up(self, name: str) -> None:
         """Stop pinging a dead member that will not return."""

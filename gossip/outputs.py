@@ -164,7 +164,8 @@ class SendEcho:
 class MemberDoubtful:
     """The member has missed `misses` consecutive heartbeats.
 
-    An application that can probe it by ARP or NDP should do so, and pass the result to `SwimNode.wire_evidence`.
+    An application that can probe it by ARP or NDP should do so, and pass the result to
+    `SwimNode.receive_wire_evidence`.
     """
 
     view: MemberView

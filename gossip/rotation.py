@@ -65,7 +65,7 @@ class Rotation:
             incoming=[*others, *(key for held in reversed(later) for key in held.keys)],
         )
 
-    def read(self, key: bytes | Sequence[bytes], now: float) -> bool:
+    def record_secret(self, key: bytes | Sequence[bytes], now: float) -> bool:
         """Record the key or keys of the secret that was just read. Return whether they have changed."""
         keys = _all(key)
         latest = self._held[-1]
@@ -80,6 +80,9 @@ class Rotation:
             spare = next(held for held in self._held if held is not self._first)
             self._held.remove(spare)
         return True
+
+    read = record_secret
+    """The released name of `record_secret`."""
 
     def next_deadline(self) -> float | None:
         """Return when to call `handle_timer`, in monotonic seconds. None unless a rotation is in progress."""

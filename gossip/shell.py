@@ -394,15 +394,22 @@ class Ring:
             for sequence in asked:
                 self._pings.pop(sequence, None)
 
-    async def wire_evidence(self, name: str, answer: WireAnswer, *, own_link_proven: bool) -> None:
-        """Pass in the result of an ARP or NDP probe that `MemberDoubtful` requested. See `SwimNode.wire_evidence`.
+    async def receive_wire_evidence(self, name: str, answer: WireAnswer, *, own_link_proven: bool) -> None:
+        """Pass in the result of an ARP or NDP probe that `MemberDoubtful` requested.
+
+        See `SwimNode.receive_wire_evidence`.
 
         Raises:
             UsageError: the ring does not run.
         """
         await self._ask(
-            lambda node, now: node.wire_evidence(name, answer, own_link_proven=own_link_proven, now=now)
+            lambda node, now: node.receive_wire_evidence(
+                name, answer, own_link_proven=own_link_proven, now=now
+            )
         )
+
+    wire_evidence = receive_wire_evidence
+    """The released name of `receive_wire_evidence`."""
 
     async def give_up(self, name: str) -> None:
         """Stop pinging a dead member. It can still return by joining.

@@ -52,7 +52,7 @@ class ApiYield:
                 return f"https://{host}:{ports[0]}"
         return ""
 
-    def checked(self, found: ApiServerStatus | None) -> None:
+    def record_check(self, found: ApiServerStatus | None) -> None:
         """Store the latest result of the check. None means that this node has no API server."""
         before = self._found.state if self._found is not None else ApiServerState.READY
         self._found = found

@@ -30,7 +30,7 @@ class Drill:
         self._node = node
         self._first: dict[str, str] = {}
 
-    def read_request(self, pod: Pod) -> str | None:
+    def handle_pod(self, pod: Pod) -> str | None:
         """Return the drill annotation's value if it requests a simulated crash of this speaker, else None."""
         if pod.spec.node_name != self._node:
             return None

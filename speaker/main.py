@@ -378,7 +378,7 @@ class Speaker:
 
         def report(found: ApiServerStatus | None) -> None:
             self._ticker.schedule.changed(time.monotonic())
-            self._put(partial(api_yield.checked, found))
+            self._put(partial(api_yield.record_check, found))
 
         await check_forever(process_access(self._options.kubeconfig, os.environ), api_yield.server, report)
 
@@ -480,7 +480,7 @@ class Speaker:
                 case Line():
                     self._write_line(output)
                 case AddressClaimed():
-                    self.state.decider.announced(output.address)
+                    self.state.decider.record_announced(output.address)
                     arrival = self.state.journal.record_announcement(output.address, output.at)
                 case JournalWrite():
                     output.write(self.state.journal)

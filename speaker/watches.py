@@ -88,7 +88,7 @@ class KubernetesWatches:
             lb_class=options.lb_class,
             rng=self._rng,
             on_reading=lambda reading: self._put(partial(self.take_reading, reading)),
-            on_trouble=self._trouble,
+            on_trouble=self._record_trouble,
             on_every_node=True,
         )
         self.lookup.client = client
@@ -100,7 +100,7 @@ class KubernetesWatches:
             selectors_optional=True,
             read=partial(read_announceable, options.lb_class),
             rng=self._rng,
-            on_trouble=partial(self._trouble, "services"),
+            on_trouble=partial(self._record_trouble, "services"),
         )
         nodes = Reflector(
             client,
@@ -109,15 +109,15 @@ class KubernetesWatches:
             read=read_node,
             per_node=True,
             rng=self._rng,
-            on_trouble=partial(self._trouble, "nodes"),
+            on_trouble=partial(self._record_trouble, "nodes"),
         )
         slices = SliceWatch(
-            client, nodes.store, rng=self._rng, on_trouble=partial(self._trouble, "endpointslices")
+            client, nodes.store, rng=self._rng, on_trouble=partial(self._record_trouble, "endpointslices")
         )
         self._state.awaited |= {"configmaps"}
-        on_service = self._register_handler("services", self._service, config.service, slices.service)
-        on_slice = self._register_handler("endpointslices", partial(self._slice, slices))
-        on_node = self._register_handler("nodes", self._node)
+        on_service = self._register_handler("services", self._apply_service, config.service, slices.service)
+        on_slice = self._register_handler("endpointslices", partial(self._apply_slice, slices))
+        on_node = self._register_handler("nodes", self._apply_node)
         made: list[Callable[[], Coroutine[object, object, Never]]] = [
             partial(services.run, on_service),
             partial(self._watch_slices, slices, on_slice),
@@ -132,9 +132,9 @@ class KubernetesWatches:
                 label_selector=options.ring.labels,
                 per_node=True,
                 rng=self._rng,
-                on_trouble=partial(self._trouble, "pods"),
+                on_trouble=partial(self._record_trouble, "pods"),
             )
-            on_pod = self._register_handler("pods", self._pod)
+            on_pod = self._register_handler("pods", self._apply_pod)
             made.append(partial(pods.run, on_pod))
             if options.resets:
                 made += self._create_reset_watches(client)
@@ -155,7 +155,7 @@ class KubernetesWatches:
             EndpointSlice,
             label_selector=f"{SERVICE_NAME}=kubernetes",
             rng=self._rng,
-            on_trouble=partial(self._trouble, "apiservers"),
+            on_trouble=partial(self._record_trouble, "apiservers"),
         )
         published = Reflector(
             client,
@@ -164,7 +164,7 @@ class KubernetesWatches:
             field_selector=f"metadata.name={markedpods.NAME}",
             rng=self._rng,
             backoff=Backoff(self._rng, cap_s=10.0, few_clients=True),
-            on_trouble=partial(self._trouble, "markedpods"),
+            on_trouble=partial(self._record_trouble, "markedpods"),
         )
         # Ignore connection errors here, because the other watches already report an unreachable API server.
         urgent = Connections(client.separate, on_error=lambda _: None)
@@ -177,7 +177,7 @@ class KubernetesWatches:
             nodes, errors = marked_nodes(published.store.values())
             relay.set_marked(nodes)
             if errors:
-                self._trouble("markedpods", ObjectSkipped(errors[0]))
+                self._record_trouble("markedpods", ObjectSkipped(errors[0]))
 
         return [
             partial(slices.run, lambda _: self._put(read_slices)),
@@ -206,7 +206,7 @@ class KubernetesWatches:
             for listener in also:
                 listener(change)
             if isinstance(change, Synced):
-                self._put(partial(self._synced, kind))
+                self._put(partial(self._mark_synced, kind))
             else:
                 self._put(partial(self._count_and_handle, partial(handle, change)))
 
@@ -216,13 +216,13 @@ class KubernetesWatches:
         self._state.updates += 1
         handle()
 
-    def _trouble(self, kind: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
+    def _record_trouble(self, kind: str, trouble: Trouble | Recovered | ObjectSkipped) -> None:
         self._state.update_errors += isinstance(trouble, ObjectSkipped)
         line = self._state.troubles.note(kind, trouble, time.monotonic())
         if line:
             getattr(log, line.level)(line.event, **line.fields)
 
-    def _synced(self, kind: str) -> None:
+    def _mark_synced(self, kind: str) -> None:
         self._state.synced.add(kind)
         if {"services", "nodes"} <= self._state.synced:
             self._may_list_slices.set()
@@ -233,14 +233,16 @@ class KubernetesWatches:
             self._follow_grace()
             self.api_synced.set()
 
-    def _service(self, change: Upserted[Service] | Deleted[Service]) -> None:
+    def _apply_service(self, change: Upserted[Service] | Deleted[Service]) -> None:
         self._grace.service_changed()
         if isinstance(change, Deleted):
             self._state.decider.remove_service(change.obj.metadata.key)
         else:
             self._state.decider.set_service(change.obj)
 
-    def _slice(self, slices: SliceWatch, change: Upserted[EndpointSlice] | Deleted[EndpointSlice]) -> None:
+    def _apply_slice(
+        self, slices: SliceWatch, change: Upserted[EndpointSlice] | Deleted[EndpointSlice]
+    ) -> None:
         decider = self._state.decider
         old = None
         if isinstance(change, Deleted):
@@ -252,7 +254,7 @@ class KubernetesWatches:
             if key and decider.needs_slices(key):
                 slices.list_again(key)
 
-    def _node(self, change: Upserted[Node] | Deleted[Node]) -> None:
+    def _apply_node(self, change: Upserted[Node] | Deleted[Node]) -> None:
         if isinstance(change, Deleted):
             self._state.decider.remove_node(change.obj.metadata.name)
             self._state.peers.remove_node(change.obj.metadata.name)
@@ -264,7 +266,7 @@ class KubernetesWatches:
             for responder in self._state.responders:
                 responder.node_seen(change.obj.metadata.name)
 
-    def _pod(self, change: Upserted[Pod] | Deleted[Pod]) -> None:
+    def _apply_pod(self, change: Upserted[Pod] | Deleted[Pod]) -> None:
         if isinstance(change, Deleted):
             self._state.peers.remove_pod(change.obj.metadata.name)
             self.own_pod.remove_pod(change.obj.metadata.name)
@@ -272,7 +274,7 @@ class KubernetesWatches:
         elif _differs(change):
             self._state.peers.set_pod(change.obj)
             self.own_pod.set_pod(change.obj)
-            value = self._drill.read_request(change.obj)
+            value = self._drill.handle_pod(change.obj)
             if value is not None:
                 end(value, [responder.pid for responder in self._state.responders])
             self._on_pods()
@@ -298,7 +300,7 @@ class KubernetesWatches:
             if state.config_error is not None:
                 state.update_errors += 1
                 log.error("configStale", **self._source(), error=state.config_error)
-        self._synced("configmaps")
+        self._mark_synced("configmaps")
 
     def retry_config(self) -> None:
         """Do the configuration's periodic work: expire deleted pools and advertisements, and retry after a rejection.

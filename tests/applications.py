@@ -83,7 +83,7 @@ class Applications:
         }
         self.put("services", key, selector, spec=wanted | dict(service), status=_published(address))
 
-    def ingress(self, host, backend, address=""):
+    def add_ingress(self, host, backend, address=""):
         namespace, _, name = backend.partition("/")
         rule = {"host": host, "http": {"paths": [{"backend": {"service": {"name": name}}}]}}
         self.put("ingresses", f"{namespace}/{name}", spec={"rules": [rule]}, status=_published(address))

@@ -47,7 +47,7 @@ def _mirror(archive: str) -> str:
     return found[1]
 
 
-def apt_options(work: Path, suites: Mapping[str, str], architecture: str) -> tuple[str, Path]:
+def fetch_indexes(work: Path, suites: Mapping[str, str], architecture: str) -> tuple[str, Path]:
     """Fetch the index of each archive's suite into `work`. Returns the options with which apt reads them.
 
     Raises PackageError.
@@ -100,7 +100,7 @@ def programs(name: str, suite: str, packages: Sequence[str], write_starters: Cal
 
 
 def _unpack(work: Path, suite: str, packages: Sequence[str]) -> Path:
-    options = apt_options(work, {"debian": suite}, run("dpkg", "--print-architecture").strip())
+    options = fetch_indexes(work, {"debian": suite}, run("dpkg", "--print-architecture").strip())
     plan = run("apt-get", *options, "--simulate", "--no-install-recommends", "install", *packages)
     needed = (line.split()[1] for line in plan.splitlines() if line.startswith("Inst "))
     run("apt-get", *options, "download", *packages, *(name for name in needed if "lib" in name), cwd=work)

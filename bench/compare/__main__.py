@@ -62,7 +62,7 @@ async def play(
                 await steps.measure(site, run, anyio.lowlevel.checkpoint, only)
             else:
                 await install_vipring(site)
-                await steps.measure(site, run, site.settled, only)
+                await steps.measure(site, run, site.boot_and_settle, only)
     except* (*FAILURES, OSError) as group:
         run.error = str(leaves(group)[0])
     run.load = round(os.getloadavg()[0], 1)
@@ -90,7 +90,7 @@ def compare(
     with tempfile.TemporaryDirectory(prefix="vipring-compare-") as scratch:
         theirs = {}
         if metallb:
-            theirs = metallb.archives(Path(scratch))
+            theirs = metallb.write_archives(Path(scratch))
         for number, product in enumerate(labs, 1):
             print(f"== lab {number} of {len(labs)}: {product}", flush=True)
             archives = theirs if product is Product.METALLB else ours

@@ -49,7 +49,7 @@ class MetalLB:
         """As the manifest's image says."""
         return self.images["speaker"].rpartition(":")[2].removeprefix("v")
 
-    def archives(self, scratch: Path) -> dict[str, Path]:
+    def write_archives(self, scratch: Path) -> dict[str, Path]:
         """Write an image of each program into a directory."""
         found = {image: scratch / f"{name}.tar" for name, image in self.images.items()}
         for name, image in self.images.items():

@@ -48,10 +48,12 @@ def play(name: str, metallb: MetalLB | None, logs: Path | None) -> Run:
 
 
 def _in_lab(run: Run, metallb: MetalLB | None, scratch: Path, logs: Path | None) -> None:
-    run.versions = f"Kubernetes {services.fresh_facts().kubernetes}" + (
-        f", MetalLB {metallb.version}" if metallb else ""
-    )
-    archives = metallb.archives(scratch) if metallb else {install.image_name(): anyio.run(build_image)}
+    run.versions = f"Kubernetes {services.fresh_facts().kubernetes}"
+    if metallb:
+        run.versions += f", MetalLB {metallb.version}"
+        archives = metallb.write_archives(scratch)
+    else:
+        archives = {install.image_name(): anyio.run(build_image)}
     if logs is not None:
         logs.mkdir(parents=True, exist_ok=True)
     anyio.run(lab.play, SETUPS[run.setup], run, archives, metallb, logs)

@@ -32,7 +32,7 @@ def measure(scratch: Path) -> dict[str, list[float]]:
         places = [nodes[(number + each) % NODES] for each in range(1 if number in _SINGLE else 3)]
         applications.add(row.services[0], *places, address=row.address)
     for number, row in enumerate(cluster.rows[-_SITES:]):
-        applications.ingress(f"site-{number}.test", row.services[0], cluster.rows[1].address)
+        applications.add_ingress(f"site-{number}.test", row.services[0], cluster.rows[1].address)
     seconds: dict[str, list[float]] = {"doctor": [], "forecast": []}
     said = {}
     with served(cluster, scratch) as api:

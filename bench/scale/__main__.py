@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Final
 
 from bench.facts import ROOT, commit
-from bench.limits import failures
+from bench.limits import report_limits
 from bench.scale import results
 from bench.scale.crowd import Crowd
 from bench.scale.layout import SIZES
@@ -134,7 +134,7 @@ def main(argv: list[str]) -> int:
             print(f"{time.strftime('%X')} {cluster}: logs in {logs / cluster}", flush=True)
             inside = ["--inside", cluster, str(logs / cluster), str(directory), measured]
             code |= bool(enter("bench.scale", [*argv, *inside], timeout_s=1800 + options.rest))
-    return failures(results.limits(results.recorded(directory))) | code
+    return report_limits(results.limits(results.recorded(directory))) | code
 
 
 if __name__ == "__main__":

@@ -32,7 +32,7 @@ class Clients:
         self.ending = False
         self._port = port
 
-    async def connection(self, kind: str, address: str, lives_s: float) -> None:
+    async def hold_connection(self, kind: str, address: str, lives_s: float) -> None:
         """Count one connection. It is broken if it cannot be opened, or if any request gets no answer."""
         self.figures[kind] += 1
         began = time.monotonic()
@@ -62,12 +62,12 @@ class Clients:
         async with asyncio.TaskGroup() as tasks:
             held = [*addresses] * _HELD_AN_ADDRESS
             for address in held:
-                tasks.create_task(self.connection("held", address, math.inf))
+                tasks.create_task(self.hold_connection("held", address, math.inf))
                 await asyncio.sleep(_REQUEST_EVERY_S / len(held))
             print("ready", flush=True)
             told = tasks.create_task(asyncio.to_thread(sys.stdin.read))
             for address in itertools.takewhile(lambda _: not told.done(), itertools.cycle(addresses)):
-                tasks.create_task(self.connection("new", address, _NEW_LIVES_S))
+                tasks.create_task(self.hold_connection("new", address, _NEW_LIVES_S))
                 await asyncio.sleep(_NEW_EVERY_S)
             self.ending = True
         print(json.dumps(self.figures))

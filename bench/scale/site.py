@@ -111,7 +111,7 @@ class Site:
         self._api = running.client()
         self._install()
         self._daemon_set = self.call("GET", _SPEAKERS)
-        self._kubeconfig = self.plane.kubeconfig_of(install.NAMESPACE, "speaker")
+        self._kubeconfig = self.plane.write_kubeconfig(install.NAMESPACE, "speaker")
         self._start_controllers()
 
     def _make_network(self) -> None:
@@ -147,7 +147,7 @@ class Site:
 
     def _start_controllers(self) -> None:
         deployment = self.call("GET", _CONTROLLERS)
-        kubeconfig = self.plane.kubeconfig_of(install.NAMESPACE, "controller")
+        kubeconfig = self.plane.write_kubeconfig(install.NAMESPACE, "controller")
         flags = [f"--namespace={install.NAMESPACE}", f"--kubeconfig={kubeconfig}", "--require-lease"]
         for node, host in (("n1", OBSERVER), ("n2", STRANGER)):
             name = f"controller-{node}"

@@ -72,7 +72,7 @@ async def play(
                 await site.start_afresh()
                 await visitors.until_served(site)
                 if metallb is None:
-                    await site.settled()
+                    await site.boot_and_settle()
                 site.ring_is_fresh = not pause_s
                 if pause_s:
                     visit = await visitors.pause(site, pause_s)
@@ -122,7 +122,7 @@ def measure(args: argparse.Namespace, product: Product, scratch: Path, runs: lis
     fresh = services.fresh_facts()
     metallb = MetalLB.read(args.metallb) if product is Product.METALLB else None
     if metallb:
-        archives = metallb.archives(scratch)
+        archives = metallb.write_archives(scratch)
     else:
         image_name = install.image_name()
         image = anyio.run(build_image)

@@ -53,7 +53,7 @@ class Watcher:
         """Append one event to the record."""
         self._out.write(json.dumps(event, separators=(",", ":")) + "\n")
 
-    def look(self) -> None:
+    def record_and_forget(self) -> None:
         """Record the entry if it has changed, and delete it if a deletion is due."""
         self._socket.send(self._question)
         mac = found_in(self._socket.recv(4096))
@@ -88,7 +88,7 @@ def main(argv: list[str] | None = None) -> int:
         watcher.add("neighbour", args.interface, str(args.vip), time.monotonic(), time.time())
         flush = time.monotonic()
         while not stopped:
-            watcher.look()
+            watcher.record_and_forget()
             if time.monotonic() >= flush:
                 out.flush()
                 flush = time.monotonic() + FLUSH_S

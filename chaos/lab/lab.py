@@ -397,7 +397,7 @@ class Lab:
         self.plan.node(node)
         return (await self._ask("connect", node=node, what=network)).at
 
-    async def control_plane(self, op: PlaneOp) -> float:
+    async def operate_control_plane(self, op: PlaneOp) -> float:
         """Back up or restore etcd, or restart the API server of a real control plane.
 
         Returns when it is ready again.

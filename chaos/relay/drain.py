@@ -135,7 +135,7 @@ async def _downloading(site: Site) -> AsyncIterator[None]:
     with contextlib.ExitStack() as stack:
         for service in (CLUSTER, LOCAL):
             path = site.lab.run_dir / f"{_RECORDS}-{next(_numbers)}-{service}.txt"
-            first = site.first_port()
+            first = site.take_ports()
             target = site.addresses[service], PORT_SHIFT + backend.BULK_PORT
             words = *target, "--ports", first, first + PORT_BLOCK, "--out", path
             process = await run([sys.executable, "-I", "-S", timed_downloads.__file__, *map(str, words)])

@@ -187,7 +187,7 @@ class Site:
         )
         return next(masqueraded, self.node_of(pod))
 
-    def first_port(self, *, trial: bool = False) -> int:
+    def take_ports(self, *, trial: bool = False) -> int:
         """Take the next PORT_BLOCK source ports for one client, and return the first.
 
         A trial, whose SYNs may fail, gets TRIAL_BLOCK others.
@@ -205,7 +205,7 @@ class Site:
             first = _KEPT_PORTS[mode]
             ports = _KEPT_BLOCK
         else:
-            first = self.first_port()
+            first = self.take_ports()
         port = PORT_SHIFT + (backend.BULK_PORT if mode in _BULK_MODES else backend.LINE_PORT)
         return await running.start_traffic(
             self.lab.client_exec if self.stage.way is None else self.lab.far_client_exec,

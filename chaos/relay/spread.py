@@ -167,7 +167,7 @@ LAYER2: Final = (
                 partial(each, what="datagrams of 4000 bytes", options=["--udp", "--size=4000"])
                 for each in _SHARES
             ),
-            surveys.small_mtu,
+            surveys.measure_small_mtu,
         ),
     ),
     _planned(name="spread-maintenance", summary="the owner goes into maintenance", act=maintain_owner),
@@ -229,7 +229,7 @@ LAYER2: Final = (
         name="spread-affinity",
         summary="32 clients use Services with ClientIP affinity",
         setting=_with_affinity,
-        surveys=tuple(partial(surveys.affinity, service=service) for service in _POLICIES),
+        surveys=tuple(partial(surveys.measure_affinity, service=service) for service in _POLICIES),
     ),
     _measured(
         name="spread-links",

@@ -270,7 +270,7 @@ class _Answer(NamedTuple):
 async def _run_client(
     site: Site, script: str, service: str, port: int, count: int, *options: str, trial: bool = False
 ) -> str:
-    first = site.first_port(trial=trial)
+    first = site.take_ports(trial=trial)
     words = site.addresses[service], str(PORT_SHIFT + port), "--ports", str(first), str(first + count)
     code, output = await site.lab.run(
         site.client.name, [sys.executable, "-I", "-S", script, *words, *options]
@@ -353,7 +353,7 @@ async def _too_big(site: Site) -> int:
     return sum(int(line.split()[1]) for line in listed.splitlines() if line.startswith(names))
 
 
-async def small_mtu(site: Site) -> Shares:
+async def measure_small_mtu(site: Site) -> Shares:
     """Answers that arrive only if the router's ICMP errors reach the right Pod.
 
     For layer 2. Raises ChaosError if it sends none.
@@ -367,7 +367,7 @@ async def small_mtu(site: Site) -> Shares:
     return found
 
 
-async def affinity(site: Site, service: str) -> Affinity:
+async def measure_affinity(site: Site, service: str) -> Affinity:
     """Ten connections from each of many clients. For layer 2."""
     sources = await _add_clients(site)
     answers, failed = await _take_census(site, service, 10 * _CLIENTS, *sources)
@@ -382,8 +382,8 @@ async def affinity_applies(site: Site) -> None:
     """Wait until clients stay with their Pods. If they never do, the case's figures will show it."""
     deadline = time.monotonic() + _CATCH_UP_S
     while time.monotonic() < deadline:
-        local = await affinity(site, LOCAL)
-        cluster = await affinity(site, CLUSTER)
+        local = await measure_affinity(site, LOCAL)
+        cluster = await measure_affinity(site, CLUSTER)
         if not local.split and not cluster.split:
             return
 

@@ -138,7 +138,7 @@ async def _replica(site: Site, step: Step) -> None:
 async def _api_outage(site: Site, step: Step) -> None:
     if step.kind == "restart":
         async with site.locks["api"]:
-            await site.lab.control_plane("restart_api")
+            await site.lab.operate_control_plane("restart_api")
     else:
         # It hits only the nodes, so the round's changes go on.
         verdict = "drop" if step.kind == "silent" else "reject with tcp reset"

@@ -243,7 +243,7 @@ class Checker:
         """The number of reported violations whose check has not passed since."""
         return len(self._reported)
 
-    async def look(self) -> View:
+    async def update_view(self) -> View:
         """Ask the API server and all speakers, and remember the addresses in use. Raises ClusterError or ChaosError."""
         services, _ = await self._site.lab.api.list("/api/v1/services", Service)
         found = {
@@ -276,7 +276,7 @@ class Checker:
     async def _run_checks(self, checks: Collection[Check], *, every: bool) -> list[str]:
         found: list[str] = []
         try:
-            view = await self.look()
+            view = await self.update_view()
             for check in checks:
                 sentences = [f"{check.__name__}: {text}" async for text in check(self._site, view)]
                 found += [each for each in sentences if each not in self._reported]

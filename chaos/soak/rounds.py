@@ -66,7 +66,7 @@ class Player:
         elif self._view is not None:
             return []
         if not (violations := await self._checker.settle()):
-            self._view = await self._checker.look()
+            self._view = await self._checker.update_view()
         return violations
 
     async def play(self, planned: Round) -> Outcome:
@@ -83,7 +83,7 @@ class Player:
         waited_for = self._checker.waited_for
         try:
             if not violations:
-                self._view = await self._checker.look()
+                self._view = await self._checker.update_view()
                 violations += self._renumbered(before, self._view)
                 site.renumbered.clear()
                 kept, broken = await self._play_move(planned, self._view)

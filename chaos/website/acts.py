@@ -74,10 +74,10 @@ def mark_counts(changes: Changes, node: str, due: int) -> dict[Count, int]:
 async def power_cut(site: Site, *, node: str, watch_s: float = 0.0, full: bool = False) -> Result:
     """The clients go on for `watch_s` at least. A `full` node has 110 Pods."""
     lab = site.lab
-    await site.settled()
+    await site.boot_and_settle()
     if full:
         await crowd.fill(site, node)
-        await site.settled()
+        await site.boot_and_settle()
     doomed = (await site.pod(APP, node)).metadata.name
     due = (crowd.PODS if full else 1) + site.layout.traefik_deployment
     async with clients.running_clients(site, doomed) as running, recorded(site) as changes:
@@ -139,7 +139,7 @@ async def link_cut(
 ) -> Result:
     """The node reaches the API server by `mgmt`, and all else by `data`. Pods must then stay ready for `watch_s`."""
     await site.start_afresh()
-    await site.settled()
+    await site.boot_and_settle()
     site.ring_is_fresh = False
     async with idle.counting(site, node) as connections, recorded(site) as changes:
         cut = math.inf
@@ -173,7 +173,7 @@ async def link_cut(
 async def return_after_refusals(site: Site, *, node: str, seconds: float) -> Result:
     """`link_cut`, while a Pod on another node calls the own address of the node's marked Pod."""
     await site.start_afresh()
-    await site.settled()
+    await site.boot_and_settle()
     caller = await site.pod(CALLER, site.lab.nodes[-1])
     callee = await site.pod(APP, node)
     direct = Client("direct", callee.status.pod_ip, APP_PORT)
@@ -191,11 +191,11 @@ async def return_after_refusals(site: Site, *, node: str, seconds: float) -> Res
 
 async def harmless(site: Site, *, node: str, fault: Callable[[Site, str], Awaitable[None]]) -> Result:
     """Count the marks and the resets from before the fault until the cluster has settled again."""
-    await site.settled()
+    await site.boot_and_settle()
     site.ring_is_fresh = False
     async with idle.counting(site, node) as connections, recorded(site) as changes:
         await fault(site, node)
-        await site.settled()
+        await site.boot_and_settle()
     return Result(counts={Count.WRONGED: len(changes.wronged()), **connections})
 
 

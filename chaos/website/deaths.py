@@ -91,7 +91,7 @@ async def pause(site: Site, *, seconds: float) -> Result:
         paused_at = await site.lab.pause(OWNER, seconds)
         print(f"  {OWNER} was paused at {acts.wall_clock(paused_at)}", flush=True)
         await anyio.sleep(_AFTER_PAUSE_S)
-        await site.settled()
+        await site.boot_and_settle()
         broken = list(holding.ends())
         await own.stop()
         await other.stop()
@@ -142,7 +142,7 @@ async def _pods_on(site: Site, node: str) -> dict[str, str]:
 async def _prepare(site: Site, traefik_flags: tuple[str, ...]) -> None:
     await site.start_afresh()
     await site.set_traefik_flags(traefik_flags)
-    await site.settled()
+    await site.boot_and_settle()
 
 
 async def _play_death(site: Site, node: str, *, steered: bool) -> Result:

@@ -210,7 +210,7 @@ class Site:
         found = await self.lab.api.get(f"/api/v1/namespaces/default/services/{service}", dict[str, Any])
         return str(found["spec"]["clusterIP"])
 
-    async def settled(self) -> None:
+    async def boot_and_settle(self) -> None:
         """Boot the node that is off, if any.
 
         Then wait until every node serves the website, and the reporters have had PROBING_S without an obstacle.

@@ -25,7 +25,7 @@ _WATCHES_S: Final = 3.0
 """client-go pauses before it watches again."""
 
 
-async def output(lab: Lab, host: str, *command: str) -> str:
+async def run(lab: Lab, host: str, *command: str) -> str:
     """What a program prints in a host's network namespace."""
     code, said = await lab.run(host, command)
     if code:
@@ -35,7 +35,7 @@ async def output(lab: Lab, host: str, *command: str) -> str:
 
 async def fetch(lab: Lab, host: str, url: str, *options: str) -> str:
     """The body of a successful answer."""
-    return await output(lab, host, "curl", "-sSf", "--max-time", "30", "--noproxy", "*", url, *options)
+    return await run(lab, host, "curl", "-sSf", "--max-time", "30", "--noproxy", "*", url, *options)
 
 
 async def _call_etcd(lab: Lab, node: str, call: str, body: Mapping[str, str]) -> Any:
@@ -82,7 +82,7 @@ async def traefiks_served_by(site: Site, node: str) -> list[str]:
     lab = site.lab
     found = []
     for source, other in (await _other_traefiks(site, node)).items():
-        if [one for one in lab.nodes if await output(lab, one, "ss", "-Htn", *_sockets(source))] == [node]:
+        if [one for one in lab.nodes if await run(lab, one, "ss", "-Htn", *_sockets(source))] == [node]:
             found.append(other)
     return found
 
@@ -98,7 +98,7 @@ async def lead_traefiks_to(site: Site, node: str) -> None:
     async def try_to_lead() -> bool:
         for other in set(lab.nodes) - {node}:
             for source in sources:
-                await output(lab, other, "ss", "--kill", "-Htn", *_sockets(source))
+                await run(lab, other, "ss", "--kill", "-Htn", *_sockets(source))
         await anyio.sleep(_WATCHES_S)
         return len(await traefiks_served_by(site, node)) == len(sources)
 
@@ -108,15 +108,15 @@ async def lead_traefiks_to(site: Site, node: str) -> None:
             f"dnat to {lab.node_address(node)}:{API_PORT}"
         )
         chain = f"chain before {{ type nat hook prerouting priority dstnat - 10; {rule}; }}"
-        await output(lab, other, "nft", f"table {_TABLE} {{ {chain}; }}")
+        await run(lab, other, "nft", f"table {_TABLE} {{ {chain}; }}")
     await until(f"Traefik does not connect to the API server on {node}", try_to_lead, WITHIN_S)
     for other in set(sources.values()):
-        await output(lab, other, "nft", f"delete table {_TABLE}")
+        await run(lab, other, "nft", f"delete table {_TABLE}")
 
 
 async def has_api_vip(lab: Lab, node: str) -> bool:
     """Whether keepalived's address is on this node, and every kube-proxy is connected to it."""
-    listed = await output(lab, node, "ss", "-Htn", "state", "established", f"src {API_VIP}:{API_PORT}")
+    listed = await run(lab, node, "ss", "-Htn", "state", "established", f"src {API_VIP}:{API_PORT}")
     return all(
         f"{lab.node_address(other)}]:" in listed or f"{lab.node_address(other)}:" in listed
         for other in lab.nodes

@@ -72,7 +72,7 @@ async def _prepare(site: Site) -> None:
         return {len(await site.stage.ready_nodes(kind)) for kind in _KINDS} == {site.layout.nodes}
 
     await until("some Pods of the sticky sessions are no ready endpoints", served, WITHIN_S)
-    await site.settled()
+    await site.boot_and_settle()
 
 
 @contextlib.asynccontextmanager

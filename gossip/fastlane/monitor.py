@@ -303,7 +303,9 @@ class Monitor:
         if watch is not None:
             self._quorum.record_agreement(watch, accuser, now)
 
-    def wire_evidence(self, name: str, answer: WireAnswer, *, own_link_proven: bool, now: float) -> None:
+    def receive_wire_evidence(
+        self, name: str, answer: WireAnswer, *, own_link_proven: bool, now: float
+    ) -> None:
         """Apply the result of the application's ARP or NDP probe of a silent member."""
         self._quorum.link.record_probe_result(now, proven=own_link_proven)
         watch = self._watches.get(name)

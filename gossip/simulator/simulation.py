@@ -307,7 +307,9 @@ class Simulation:
 
         def tell() -> None:
             if host.node is not None and host.life == life:
-                host.node.wire_evidence(name, answer, own_link_proven=proven, now=host.clock(self.now))
+                host.node.receive_wire_evidence(
+                    name, answer, own_link_proven=proven, now=host.clock(self.now)
+                )
                 self.settle(host)
 
         if host.node is not None and host.life == life:

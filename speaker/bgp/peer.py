@@ -78,7 +78,7 @@ class PeerSession:
             session,
             node=node,
             router_id=config.router_id,
-            on_news=self._heard,
+            on_news=self._handle_news,
         )
 
     def try_reconfigure(self, config: Peer) -> bool:
@@ -232,7 +232,7 @@ class PeerSession:
             why = "it is told in a moment"
         return PeerRoute(peer, str(prefix), why=why)
 
-    def _heard(self, news: News) -> None:
+    def _handle_news(self, news: News) -> None:
         if isinstance(news, Changed):
             if news.reason:
                 self.last_ending = news.ending

@@ -66,7 +66,7 @@ class ProxyLoss:
         elif self._since is None:
             self._since = now
 
-    def proxy_works(self) -> None:
+    def record_proxy_works(self) -> None:
         """Record that a ClusterIP has replied although kube-proxy's rules are missing, so another proxy works.
 
         Probing then stops. The probed ClusterIP is the API server's, whose outage would otherwise look like a proxy

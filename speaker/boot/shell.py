@@ -132,12 +132,12 @@ class BootKeeper:
             self._update_members()
         self._read = needs_members
         if wait.awaits_proxy and (self._has_kube_proxy() or self._proxy.version is None):
-            wait.proxy_works()
+            wait.record_proxy_works()
         if wait.awaits_proxy or (loss.probing and can_probe):
             accepted = self._proxy.probe(now)
             if accepted:
-                wait.proxy_works()
-                loss.proxy_works()
+                wait.record_proxy_works()
+                loss.record_proxy_works()
         if not wait.expired:
             self._update_wait(now)
         loss.update(now, starting=wait.lacks_proxy, others=self._others)

@@ -97,7 +97,7 @@ class BootWait:
         self.leaves_to = frozenset(others if self.unproven else ()).difference(suspects)
         self._log_beginning(now)
 
-    def proxy_works(self) -> None:
+    def record_proxy_works(self) -> None:
         """Stop waiting for the service proxy, because it works or cannot be checked."""
         self.awaits_proxy = False
 

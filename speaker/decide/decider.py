@@ -235,10 +235,13 @@ class Decider(DecisionState):
 
     # Feedback from the announcers on what they have announced
 
-    def announced(self, address: Address) -> None:
+    def record_announced(self, address: Address) -> None:
         """Record that this node has announced the address, so that later elections do not treat it as never owned."""
         if address in self._users:
             self._owned_once.add(address)
+
+    announced = record_announced
+    """The released name of `record_announced`."""
 
     # Input from the ring
 
@@ -301,7 +304,7 @@ class Decider(DecisionState):
 
     def kube_proxy_answered(self, key: str, *, lags: bool) -> None:
         """Record a health check's result. `lags`: kube-proxy has not programmed the Service's new endpoint yet."""
-        self.warmup.answered(key, lags=lags)
+        self.warmup.record_answer(key, lags=lags)
         if not lags and self.warmup.keeps_outgoing(key):
             self._dirty.setdefault(key, "endpointsChanged")
 

@@ -107,7 +107,7 @@ class EndpointWarmup:
         """Return the keys of the Services that need a kube-proxy health check, with the unchecked ones first."""
         return sorted(self._lags, key=self._lags.__getitem__)
 
-    def answered(self, key: str, *, lags: bool) -> None:
+    def record_answer(self, key: str, *, lags: bool) -> None:
         """Record a health check's result. `lags`: kube-proxy has not programmed the Service's new endpoint yet."""
         asked = self._lags.pop(key, None)
         if asked is not None and lags:

@@ -416,7 +416,7 @@ class Layer2(Announcer, Advertiser, ReadinessCheck, Listener):
         """Read the responder's reports until it is closed."""
         while self._responder.fileno() != -1:
             await anyio.wait_readable(self._responder)
-            self._watchdog.heard()
+            self._watchdog.record_heard()
             for event in self._responder.take_events():
                 self._loop.put(partial(self.heard, event))
 

@@ -48,7 +48,7 @@ class Watchdog:
         self._checks = self._checks + 1 if waiting and waiting >= self._unread else 0
         return self._checks >= self._limit
 
-    def heard(self) -> None:
+    def record_heard(self) -> None:
         """Reset the stall counter, because the responder has sent an event and so is still running."""
         self._checks = 0
         self._limit = STALLED_CHECKS

@@ -147,7 +147,7 @@ class Relay(Announcer, ReadinessCheck, Listener):
         self._addresses_changed |= bool(decisions.touched)
         if decisions.table is not None:
             self._announcing = bool(decisions.table)
-        self._feed_core(partial(self._core.decided, decisions))
+        self._feed_core(partial(self._core.apply_decisions, decisions))
         return []
 
     @override

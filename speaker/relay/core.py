@@ -100,10 +100,10 @@ class RelayCore:
 
     # Inputs: election results, cluster and network changes, probe replies and timer events
 
-    def decided(self, decisions: Decisions, now: float) -> None:
+    def apply_decisions(self, decisions: Decisions, now: float) -> None:
         """Queue the addresses that a batch of election results has changed, so that their rules are planned again."""
         if decisions.peers_changed or not self._decided:
-            self._read_nodes(now)
+            self._update_nodes(now)
             self._planner.touch_routed()
         if decisions.touched:
             self._services = {}
@@ -209,7 +209,7 @@ class RelayCore:
         """Set the nodes that have a speaker Pod."""
         self._speakers = frozenset(nodes)
         self._node_probes.set_speakers(self._speakers, now)
-        self._read_hosts(now)
+        self._update_hosts(now)
         self._schedule(now)
 
     def set_api_servers(self, endpoints: Collection[tuple[str, int]], now: float) -> None:
@@ -380,7 +380,7 @@ class RelayCore:
             added.clear()
         self._pod_probes.touch(self._namespaces.take_touched(self._pod_probes.nodes), now)
         if self._host_bits != self._namespaces.host_bits:
-            self._read_hosts(now)
+            self._update_hosts(now)
         self._prove_paths(now)
         if first and self.complete:
             self.kube_proxy.end()
@@ -449,7 +449,7 @@ class RelayCore:
             {link: transit for link, transit in paths if not self._is_strict(transit)}, now
         )
 
-    def _read_nodes(self, now: float) -> None:
+    def _update_nodes(self, now: float) -> None:
         views = self._view.node_views()
         self._planner.set_uncounted(frozenset(view.name for view in views if view.excluded))
         nodes = {view.name: self._addresses(view) for view in views}
@@ -459,10 +459,10 @@ class RelayCore:
             self._nodes = nodes
             self._planner.set_names(nodes)
             self._node_probes.set_nodes(nodes, now)
-            self._read_hosts(now)
+            self._update_hosts(now)
             self._plan_segments(now)
 
-    def _read_hosts(self, now: float) -> None:
+    def _update_hosts(self, now: float) -> None:
         self._host_bits = self._namespaces.host_bits
         self._node_probes.set_hosts(self._namespaces.hosts_among(self._nodes.keys() - self._speakers), now)
 

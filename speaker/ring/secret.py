@@ -73,7 +73,7 @@ class SecretKeeper:
             self._complain(f"has {len(secret)} bytes; 1 to {MAX_SECRET_BYTES} are allowed")
             return changed
         self._complaint = None
-        rotated = self.rotation.read(self._keys(secret), now)
+        rotated = self.rotation.record_secret(self._keys(secret), now)
         return rotated or changed
 
     def _complain(self, text: str) -> None:

@@ -460,7 +460,9 @@ class RingKeeper:
         `proven`: another host replied during the probe, so this node's own link works.
         """
         if self.ring is not None and self._tasks is not None:
-            self._tasks.start_soon(partial(self.ring.wire_evidence, name, answer, own_link_proven=proven))
+            self._tasks.start_soon(
+                partial(self.ring.receive_wire_evidence, name, answer, own_link_proven=proven)
+            )
 
     def node_gone(self, name: str) -> None:
         """Stop probing a dead member for its return, because its Node was deleted."""

@@ -136,7 +136,7 @@ def _traefik(cluster: Advised, namespace: str, values: dict) -> None:
     )
     cluster.apply(*values.pop("extraObjects", []))
     assert values == {}
-    cluster.ingress(HOST, "default/shop", FRONT_ADDRESS)
+    cluster.add_ingress(HOST, "default/shop", FRONT_ADDRESS)
     rule = {"match": f"Host(`www.{HOST}`)", "services": [{"name": "shop"}]}
     cluster.put("ingressroutes", "default/shop", spec={"entryPoints": ["websecure"], "routes": [rule]})
 
@@ -169,7 +169,7 @@ def ingress_nginx(cluster: Advised, text: str) -> None:
     cluster.run("ingress-nginx/controller", values.pop("replicaCount"), labels, pod, address=FRONT_ADDRESS)
     cluster.put("configmaps", "ingress-nginx/controller", data=values.pop("config"))
     assert values == {}
-    cluster.ingress(HOST, "default/shop", FRONT_ADDRESS)
+    cluster.add_ingress(HOST, "default/shop", FRONT_ADDRESS)
 
 
 def envoy_gateway(cluster: Advised, text: str) -> None:

@@ -8,7 +8,7 @@ import pytest
 from speaker.options import DEFAULT_RING_PORT
 from tests.chart.helm import CHART, MANIFESTS, Helm, container, objects, of_kind, workload
 from tests.chart.rendered import rights, with_plain_labels
-from vipring.migrate.workloads import Workload, converted
+from vipring.migrate.workloads import Workload, convert_and_note
 
 PARTS = ("speaker", "controller")
 PLAIN = objects((MANIFESTS / "vipring.yaml").read_text())
@@ -136,4 +136,7 @@ def test_resources_change_as_migrate_changes_them(helm: Helm, resources: dict) -
         shipped = Workload(workload(PLAIN, part))
         old = Workload(deepcopy(shipped.tree))
         old.container["resources"] = deepcopy(resources)
-        assert container(found, part)["resources"] == converted(old, shipped, None, []).container["resources"]
+        assert (
+            container(found, part)["resources"]
+            == convert_and_note(old, shipped, None, []).container["resources"]
+        )

@@ -5,7 +5,7 @@ import re
 from cluster.api.client import ApiClient
 
 
-def noted_namespaces(monkeypatch) -> set[str]:
+def start_noting_namespaces(monkeypatch) -> set[str]:
     """A set that gains the namespace in the path of each request from now on."""
     found = set()
     request = ApiClient._body

@@ -211,7 +211,7 @@ class FastMember(LivingNode):
                 answer = _ANSWERS[(first >> 2 & 15) % len(_ANSWERS)]
                 proven = bool(first & 64)
                 self.witness.told(name, answer, own_link_proven=proven)
-                bench.node.wire_evidence(name, answer, own_link_proven=proven, now=bench.now)
+                bench.node.receive_wire_evidence(name, answer, own_link_proven=proven, now=bench.now)
                 outputs = bench.node.take_outputs()
             case 8:
                 outputs = self._pass(bench, _TIMES_S[first >> 5], first)

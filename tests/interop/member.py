@@ -162,7 +162,7 @@ async def inquire(ring: Ring, view: MemberView, hosts: list[str]) -> None:
     """Ask a doubtful member on the wire, as a speaker does, and tell the ring."""
     address = view.endpoint.host
     answer, proven = await wire.ask(address, [host for host in hosts if host != address])
-    await ring.wire_evidence(view.name, answer, own_link_proven=proven)
+    await ring.receive_wire_evidence(view.name, answer, own_link_proven=proven)
 
 
 async def listen(ring: Ring, hosts: list[str]) -> None:

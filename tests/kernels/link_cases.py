@@ -5,7 +5,7 @@ import socket
 from collections.abc import Callable
 
 from tests.kernels.forking import run_module
-from tests.lab.support.relay.relay_cases import BOTH, Cases, avoided, connections, proofs
+from tests.lab.support.relay.relay_cases import BOTH, Cases, avoided, open_connections, send_proofs
 from tests.lab.support.relay.relay_hosts import (
     PREFIX,
     QUIET_S,
@@ -100,7 +100,7 @@ class Segment(Network):
         with socket.socket(socket.AF_PACKET, socket.SOCK_RAW, _ALL_PROTOCOLS) as wire:
             wire.bind(("br0", 0))
             self.router.ip(*(f"neighbour flush to {vip}" for vip in VIP.values()))
-            assert all(each.works() for each in connections(self))
+            assert all(each.works() for each in open_connections(self))
             while readable([wire], QUIET_S):
                 frame, (_, protocol, kind, *_) = wire.recvfrom(128)
                 if kind != socket.PACKET_HOST:
@@ -113,11 +113,11 @@ class Segment(Network):
 
     def check(self, first: Node, then: Node) -> None:
         """Move the address between two nodes, under open connections."""
-        wait("proofs", lambda: proofs(first, then) == proofs(then, first) == BOTH)
+        wait("proofs", lambda: send_proofs(first, then) == send_proofs(then, first) == BOTH)
         self.announce(first)
         replies = self.replies()
         assert replies == [mac(first)] * 2, replies
-        opened = connections(self)
+        opened = open_connections(self)
         assert [each.node for each in opened] == [first, first]
 
         self.announce(first, owner=False)
@@ -128,7 +128,7 @@ class Segment(Network):
         assert then.counters().relayed > before.relayed
 
         then.commit(*avoided(then))
-        assert [each.node for each in connections(self)] == [first, first]
+        assert [each.node for each in open_connections(self)] == [first, first]
         assert then.counters().second_choices == before.second_choices + 2
         self.announce(then, owner=False)
         self.group()

@@ -117,7 +117,7 @@ def no_modprobe_at_rest():
     process = Stepped(*(Segment(1, packed(each)) for each in VIP.values()))
     assert sum(isinstance(each, Available) for each in process.events) == len(VERSIONS), process.events
     switch.write_text("1")
-    assert process.check(10) == []
+    assert process.run_checks(10) == []
     answers_for_ipvs([])
     with contextlib.suppress(OSError):
         socket.if_nametoindex("control")

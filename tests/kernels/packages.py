@@ -10,7 +10,7 @@ import tempfile
 from pathlib import Path
 
 from tools.build_image import cache
-from tools.debian import apt_options, run
+from tools.debian import fetch_indexes, run
 
 SUITES = {"5.10": "bullseye", "6.1": "bookworm", "6.12": "trixie"}
 INSTALL = "apt-get install qemu-system-x86 kmod debian-archive-keyring"
@@ -42,7 +42,7 @@ def unpacked(version: str) -> Path:
 def _download(suite: str, work: Path) -> None:
     # Nodes have the security updates. Without those, 5.10 answers no proof that comes from the same kernel
     # (CVE-2024-49952).
-    options = apt_options(work, {"debian": suite, "debian-security": f"{suite}-security"}, "amd64")
+    options = fetch_indexes(work, {"debian": suite, "debian-security": f"{suite}-security"}, "amd64")
     image = re.search(
         r"Depends: (linux-image-\S+)", run("apt-cache", *options, "depends", "linux-image-amd64")
     )

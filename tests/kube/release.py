@@ -64,7 +64,7 @@ class Release:
         assert "ownerReferences" not in self.kubectl.json("secret/metallb-memberlist")["metadata"]
         self.kubectl("annotate", "ipaddresspool", "pool", "--dry-run=server", "edited=yes")
 
-    def rolls_back(self, before):
+    def roll_back_and_check(self, before):
         self.helm("rollback", "metallb", "2")
         after = self.state()
         added = after.keys() - before.keys()

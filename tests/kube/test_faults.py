@@ -77,10 +77,10 @@ def controller(installed: ControlPlane, kubectl: Kubectl) -> Iterator[subprocess
     kubectl("apply", "-f", "-", stdin=POOL)
     with listening_socket("127.0.0.1") as free:
         port = free.getsockname()[1]
-    kubeconfig = installed.kubeconfig_of(NAMESPACE, "controller")
+    kubeconfig = installed.write_kubeconfig(NAMESPACE, "controller")
     kubectl("create", "secret", "generic", "first-token")
     kubeconfig.with_suffix(".token").write_text(
-        installed.token_of(NAMESPACE, "controller", bound_to="first-token")
+        installed.mint_token(NAMESPACE, "controller", bound_to="first-token")
     )
     flags = [
         f"--kubeconfig={kubeconfig}",
@@ -133,7 +133,7 @@ def test_a_token_that_is_rotated(plane: ControlPlane, api: Api, kubectl: Kubectl
     fresh = plane.directory / "fresh.token"
     old = {"authorization": f"Bearer {file.read_text()}"}
     assert api.http.get("/api", headers=old).is_success
-    fresh.write_text(plane.token_of(NAMESPACE, "controller"))
+    fresh.write_text(plane.mint_token(NAMESPACE, "controller"))
     fresh.rename(file)
     kubectl("delete", "secret", "first-token")
     eventually("the old token is refused", lambda: api.http.get("/api", headers=old).status_code == 401)

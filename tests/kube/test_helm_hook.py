@@ -58,7 +58,7 @@ def test_frr_k8s_with_a_peer_goes_by_keep_helm(plane, release, version, minor, m
     assert all(name.startswith(CRD) for name in old.state().keys() - before.keys())
     old.upgrade()
     old.runs_vipring(before)
-    old.rolls_back(before)
+    old.roll_back_and_check(before)
 
 
 @either("helm3")
@@ -78,7 +78,7 @@ def test_there_and_back_with_the_values_of_the_release(release, version, jobs):
         "note: the chart ignores these values: webhooks",
         "vipring: done: Helm can apply the chart",
     ]
-    old.rolls_back(before)
+    old.roll_back_and_check(before)
     lease = (
         "patch",
         "leases/vipring-controller",
@@ -131,7 +131,7 @@ def test_helm_3_rolls_back_an_upgrade_that_failed_halfway(release):
     before = old.state()
     assert "Deployment" in old.upgrade("--set=controller.priorityClassName=NOT_A_NAME", fails=True)
     assert "/vipring:" in old.kubectl("get", "daemonsets", "-o", "yaml")
-    old.rolls_back(before)
+    old.roll_back_and_check(before)
 
 
 @SLOW
@@ -141,7 +141,7 @@ def test_frr_k8s_without_peers_goes_with_the_release(release):
     old.upgrade()
     old.runs_vipring(before)
     assert not [name for name in old.state() if "frr" in name]
-    old.rolls_back(before)
+    old.roll_back_and_check(before)
 
 
 @pytest.mark.slow(seconds=40)
@@ -164,7 +164,7 @@ def test_a_corrected_file_leaves_helm_no_pod_template_to_change(plane, release, 
         assert tree["spec"] == before[str(ref_of(tree))]["spec"]
     repeated = migrate_back_to(right)
     assert [*map(identity, repeated)] == [*map(identity, workloads)]
-    old.rolls_back(before)
+    old.roll_back_and_check(before)
 
 
 @SLOW

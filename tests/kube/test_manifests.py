@@ -19,7 +19,7 @@ from typer.testing import CliRunner
 
 from chaos.lab.kubernetes.programs import tool
 from tests.contract.kubectl import Kubectl
-from tests.contract.namespaces import noted_namespaces
+from tests.contract.namespaces import start_noting_namespaces
 from tests.kube.conftest import MANIFESTS, ROOT
 from vipring.cli import app
 
@@ -111,7 +111,7 @@ def test_one_run_installs_all_and_later_ones_keep_the_key(kubectl, vipring):
 def test_a_user_with_rights_in_one_namespace_is_told_what_to_add(plane, kubectl, vipring):
     found = f"vipring: no running speaker in namespace {HOME}: see `kubectl get pods -n {HOME}`\n"
     assert vipring("members").stderr == found
-    limited = plane.kubeconfig_of(HOME, "speaker")
+    limited = plane.write_kubeconfig(HOME, "speaker")
     said = "vipring: you may not list Pods in all namespaces: give the speakers' namespace with -n\n"
     assert vipring("members", kubeconfig=limited).stderr == said
     Kubectl(limited, plane.directory, HOME)("config", "set-context", "--current", f"--namespace={HOME}")
@@ -143,7 +143,7 @@ def test_the_manuals_overlay_sets_namespace_and_image(kubectl, there):
 
 
 def test_migrate_asks_only_about_the_chosen_namespace(plane, there, monkeypatch):
-    asked = noted_namespaces(monkeypatch)
+    asked = start_noting_namespaces(monkeypatch)
     words = ["migrate", "--dry-run", "--kubeconfig", str(plane.kubeconfig), "-n", there.namespace]
     done = CliRunner().invoke(app, words)
     assert asked == {there.namespace}, done.output

@@ -58,7 +58,7 @@ def test_every_missing_right_is_named(plane, kubectl, apply, refused):
         thing("ServiceAccount", METALLB.namespace, "reader"),
         thing("ClusterRole", "", "reader", rules=[rule("*", "*")]),
     )
-    kubeconfig = plane.kubeconfig_of(METALLB.namespace, "reader")
+    kubeconfig = plane.write_kubeconfig(METALLB.namespace, "reader")
     assert "your kubeconfig lacks a right: list nodes" in refused("--yes", kubeconfig=kubeconfig)["refusals"]
     kubectl(
         "create",

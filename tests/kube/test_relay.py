@@ -10,7 +10,7 @@ from bench import dns_and_edit_series
 from chaos.relay import interruptions
 from chaos.relay.cases import CASES
 from chaos.relay.site import Variant
-from tests.kube.traffic_cases import broken_in
+from tests.kube.traffic_cases import play_and_judge
 
 
 @pytest.mark.alone
@@ -18,7 +18,7 @@ from tests.kube.traffic_cases import broken_in
 async def test_the_main_cases():
     # The update replaces all speakers, so the ring has forgotten the pause when the owner dies.
     cases = ("pause", "rolling-update", "owner-dies", "node-returns")
-    broken = await broken_in(Variant(), CASES | interruptions.CASES, cases)
+    broken = await play_and_judge(Variant(), CASES | interruptions.CASES, cases)
     assert not broken, "\n".join(broken)
 
 
@@ -27,7 +27,7 @@ async def test_the_main_cases():
 @pytest.mark.timeout(600)
 async def test_changes_of_the_policy_and_dns_queries():
     cases = ("policy-to-local", "policy-to-cluster", "dns-other-dies")
-    broken = await broken_in(Variant(nodes=3), dns_and_edit_series.CASES, cases)
+    broken = await play_and_judge(Variant(nodes=3), dns_and_edit_series.CASES, cases)
     assert not broken, "\n".join(broken)
 
 
@@ -37,5 +37,5 @@ async def test_changes_of_the_policy_and_dns_queries():
 @pytest.mark.parametrize("mode", ["nftables", "iptables"])
 async def test_a_power_cut(mode):
     """`make test-kube-newest` runs this, because the relay has to recognise kube-proxy's rules."""
-    broken = await broken_in(Variant(proxy_mode=mode), CASES, ("owner-dies", "node-returns"))
+    broken = await play_and_judge(Variant(proxy_mode=mode), CASES, ("owner-dies", "node-returns"))
     assert not broken, "\n".join(broken)

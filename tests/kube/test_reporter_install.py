@@ -52,7 +52,7 @@ def installer(plane, kubectl):
     kubectl("create", "serviceaccount", "installer")
     account = f"--serviceaccount={NAMESPACE}:installer"
     kubectl("create", "clusterrolebinding", "installer", "--clusterrole=cluster-admin", account)
-    return plane.kubeconfig_of(NAMESPACE, "installer")
+    return plane.write_kubeconfig(NAMESPACE, "installer")
 
 
 @pytest.fixture(scope="module", autouse=True)
@@ -77,7 +77,7 @@ def changed(plane, since):
 
 
 def dry_run(plane, namespace, account, method, path, body):
-    headers = {"authorization": f"Bearer {plane.token_of(namespace, account)}"}
+    headers = {"authorization": f"Bearer {plane.mint_token(namespace, account)}"}
     headers |= {"content-type": "application/merge-patch+json"} if method == "PATCH" else {}
     with plane.client() as http:
         return http.request(method, f"{path}?dryRun=All", json=body, headers=headers)
@@ -252,7 +252,7 @@ async def test_without_a_speaker_it_becomes_ready_unless_it_would_replace_a_repo
         api.post(pods, {"metadata": {"name": "old", "labels": labels}, "spec": own["spec"]})
         ready = {"conditions": [{"type": "Ready", "status": "True"}], "podIP": "198.19.0.1"}
         api.patch(f"{pods}/old/status", {"status": ready})
-        kubeconfig = str(plane.kubeconfig_of("blocked", "reporter"))
+        kubeconfig = str(plane.write_kubeconfig("blocked", "reporter"))
         reporter = main.Reporter(
             ReporterOptions(
                 node_name="n1", pod_name=own["metadata"]["name"], namespace="blocked", kubeconfig=kubeconfig

@@ -176,7 +176,7 @@ def event(**changes):
 @pytest.fixture(scope="module")
 def account(plane, api, kubectl):
     kubectl("apply", *(f"--filename={MANIFESTS / name}.yaml" for name in ("namespace", "reporter")))
-    own = Api(Endpoint(plane.url, plane.token_of(NAMESPACE, "reporter"), plane.ca_pem, plane.kubeconfig))
+    own = Api(Endpoint(plane.url, plane.mint_token(NAMESPACE, "reporter"), plane.ca_pem, plane.kubeconfig))
     with own.http:
         found = Account(api, own)
         pod = found.create_pod()
@@ -411,7 +411,7 @@ def test_the_slices_of_others_do_not_change(account, manager):
 async def test_the_reporters_events_are_created_and_counted(plane, account, api):
     told = (Reported(NodeReport("n7", 0.0, BOOT, {}), 1, 1), Unmarked("n7", 1))
     async with (
-        client_of(plane.kubeconfig_of(NAMESPACE, "reporter")) as client,
+        client_of(plane.write_kubeconfig(NAMESPACE, "reporter")) as client,
         anyio.create_task_group() as tasks,
     ):
         events = EventRecorder(client, component="vipring-reporter", host="n1", rng=random.Random(0))
@@ -458,7 +458,7 @@ async def test_the_dry_runs_are_refused_with_the_prefix_and_only_for_this_accoun
     api.post(f"/api/v1/namespaces/{NAMESPACE}/pods", own)
     # As on k0s, the slice of the API servers has a generated name.
     account.create_slice(labels={"kubernetes.io/service-name": "kubernetes"}, name="kubernetes-x7k2p")
-    async with client_of(plane.kubeconfig_of(NAMESPACE, "reporter")) as client:
+    async with client_of(plane.write_kubeconfig(NAMESPACE, "reporter")) as client:
         assert await policy_fault(client, NAMESPACE, "reporter-a") == ""
         assert await publication_fault(client, NAMESPACE) == ""
         assert "not by the admission policy: 403" in await publication_fault(client, "default")

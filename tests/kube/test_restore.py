@@ -73,7 +73,7 @@ async def test_a_restart_fails_no_request_and_moves_no_address(site):
         return all(any("default/new" in vip.services for vip in view.vips) for view in views)
 
     await until("the clients do not run", running, WITHIN_S)
-    await site.lab.control_plane("restart_api")
+    await site.lab.operate_control_plane("restart_api")
     await create(site, "new")
     await until("the speakers do not know a new Service", all_know_of_it, WITHIN_S)
     for client in clients:
@@ -93,7 +93,7 @@ async def test_after_a_restore_each_service_has_an_address_of_its_own_that_answe
     await create(site, shop)
     address = (await site.stage.external_ips([shop], WITHIN_S))[shop]
     backed_up = await site.stage.services()
-    await site.lab.control_plane("back_up")
+    await site.lab.operate_control_plane("back_up")
     await write(site, 400 if revision == "lower" else 60)
     await site.lab.api.delete(f"{PATH}/{shop}")
     await create(site, lost)
@@ -101,7 +101,7 @@ async def test_after_a_restore_each_service_has_an_address_of_its_own_that_answe
     await until("the address does not answer", lambda: answers(site, address), WITHIN_S)
     old = await write(site, 1)
 
-    returned = await site.lab.control_plane("restore")
+    returned = await site.lab.operate_control_plane("restore")
     # kube-proxy does not notice a restore. Kubernetes' manual says to restart its components.
     for node in site.up:
         await site.lab.kill(node, KUBE_PROXY, signal.SIGTERM)

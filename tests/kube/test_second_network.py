@@ -10,7 +10,7 @@ from chaos.lab.network import awkward
 from chaos.relay.cases import CASES
 from chaos.relay.play import describe, play
 from chaos.relay.site import WITHIN_S, Variant, running_site
-from tests.kube.traffic_cases import broken_in
+from tests.kube.traffic_cases import play_and_judge
 
 
 @pytest.mark.alone
@@ -19,7 +19,7 @@ from tests.kube.traffic_cases import broken_in
     "network", ["unaddressed", pytest.param("unlisted", marks=pytest.mark.slow(seconds=35))]
 )
 async def test_a_maintenance_and_a_death(network):
-    broken = await broken_in(Variant(second_network=network), CASES, ("maintenance", "owner-dies"))
+    broken = await play_and_judge(Variant(second_network=network), CASES, ("maintenance", "owner-dies"))
     assert not broken, "\n".join(broken)
 
 

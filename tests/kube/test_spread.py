@@ -7,7 +7,7 @@ import pytest
 
 from chaos.relay.site import Variant
 from chaos.relay.spread import CASES
-from tests.kube.traffic_cases import broken_in
+from tests.kube.traffic_cases import play_and_judge
 
 LAYER2 = Variant(spread=True, proxy_mode="iptables")
 NEXT_HOPS = Variant(spread=True, announce="next-hops")
@@ -23,5 +23,5 @@ LABS = {
     "variant", [LAYER2, pytest.param(NEXT_HOPS, marks=pytest.mark.slow(seconds=40))], ids=str
 )
 async def test_the_main_cases(variant):
-    broken = await broken_in(variant, CASES, LABS[variant])
+    broken = await play_and_judge(variant, CASES, LABS[variant])
     assert not broken, "\n".join(broken)

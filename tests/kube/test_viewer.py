@@ -30,7 +30,7 @@ def test_a_viewer_is_refused_nothing_that_the_commands_read_and_changes_nothing(
     page = (ROOT / "docs/commands.md").read_text()
     for line in re.findall(r"^kubectl (create .*)--group=ops", page, re.MULTILINE):
         kubectl(*shlex.split(line), f"--serviceaccount={NAMESPACE}:viewer")
-    kubeconfig = installed.kubeconfig_of(NAMESPACE, "viewer")
+    kubeconfig = installed.write_kubeconfig(NAMESPACE, "viewer")
 
     saved = tmp_path / "bundle"
     for words in (

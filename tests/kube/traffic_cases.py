@@ -5,7 +5,7 @@ from chaos.relay.play import broken_promises, describe, play
 from chaos.relay.site import running_site
 
 
-async def broken_in(variant, cases, names):
+async def play_and_judge(variant, cases, names):
     """The promises that these cases break in one lab.
 
     A slow recovery is repeated in new labs, and its median is judged.

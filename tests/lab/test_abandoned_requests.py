@@ -21,7 +21,7 @@ import anyio.to_thread
 import pytest
 
 from chaos.lab.apiserver.faults import Faults
-from tests.lab.support.processes import Process, Stage, members, network
+from tests.lab.support.processes import Process, Stage, members, set_up_network
 from tests.namespaces import ISOLATED
 
 REQUESTS = 5000
@@ -116,14 +116,14 @@ async def flood_and_check(target: Target, routes: list[tuple[int, str]]) -> None
 
 
 async def inside_speaker(tmp_path: Path) -> None:
-    network(4)
+    set_up_network(4)
     async with Stage(tmp_path) as stage:
-        await stage.cluster(3)
-        speaker = stage.speaker(1, flags=[f"--secure-metrics-port={HTTPS_PORT}"])
-        others = [stage.speaker(2), stage.speaker(3)]
-        stage.controller()
+        await stage.create_cluster(3)
+        speaker = stage.start_speaker(1, flags=[f"--secure-metrics-port={HTTPS_PORT}"])
+        others = [stage.start_speaker(2), stage.start_speaker(3)]
+        stage.start_controller()
         for number in range(20):
-            await stage.service(f"web-{number}")
+            await stage.create_service(f"web-{number}")
 
         async def settled() -> bool:
             status = await stage.status(1)
@@ -148,12 +148,12 @@ async def inside_speaker(tmp_path: Path) -> None:
 
 
 async def inside_controller_and_reporter(tmp_path: Path) -> None:
-    network(4)
+    set_up_network(4)
     async with Stage(tmp_path) as stage:
-        await stage.cluster(1)
-        controller = stage.controller()
-        reporter = stage.reporter()
-        await stage.service("web")
+        await stage.create_cluster(1)
+        controller = stage.start_controller()
+        reporter = stage.start_reporter()
+        await stage.create_service("web")
         await stage.until("an address", lambda: stage.ip("web"))
         await stage.until("the reporter's start", reporter.lines)
         for process, port, more in ((controller, 7473, ["/status?view=services"]), (reporter, 7474, [])):

@@ -14,7 +14,7 @@ from pathlib import Path
 import anyio
 import pytest
 
-from tests.lab.support.processes import CONFIG, Process, Stage, members, network, vip
+from tests.lab.support.processes import CONFIG, Process, Stage, members, set_up_network, vip
 from tests.namespaces import ISOLATED
 
 RSS_SPEAKER_MB = 62.0
@@ -44,15 +44,15 @@ async def both_announce_one_address(stage: Stage) -> tuple[str, int, int]:
 
 
 async def inside_a_service_is_announced_by_one_through_an_api_outage(tmp_path: Path) -> None:
-    network(2)
+    set_up_network(2)
     async with Stage(tmp_path) as stage:
-        await stage.cluster(2)
+        await stage.create_cluster(2)
         speakers = [
-            stage.speaker(1, python=["-X", "importtime"], confined=True),
-            stage.speaker(2, confined=True),
+            stage.start_speaker(1, python=["-X", "importtime"], confined=True),
+            stage.start_speaker(2, confined=True),
         ]
-        controller = stage.controller()
-        await stage.service("web")
+        controller = stage.start_controller()
+        await stage.create_service("web")
         ip, owner, other = await both_announce_one_address(stage)
         await stage.until("ready", lambda: ready(stage))
         assert members(await stage.status(other)) == {"n1": "alive", "n2": "alive"}
@@ -184,11 +184,11 @@ async def goodbye_hands_over(stage: Stage, holder: Process, ip: str, owner: int,
 
 
 async def inside_a_different_secret_is_told_once_and_counted(tmp_path: Path) -> None:
-    network(2)
+    set_up_network(2)
     async with Stage(tmp_path) as stage:
-        await stage.cluster(2)
-        first = stage.speaker(1)
-        stage.speaker(2, "another-secret")
+        await stage.create_cluster(2)
+        first = stage.start_speaker(1)
+        stage.start_speaker(2, "another-secret")
 
         async def counted() -> bool:
             _, metrics = await stage.page(1, "metrics")
@@ -207,12 +207,12 @@ async def inside_a_different_secret_is_told_once_and_counted(tmp_path: Path) -> 
 
 
 async def inside_an_api_server_away_at_the_start_is_waited_for(tmp_path: Path) -> None:
-    network(1)
+    set_up_network(1)
     async with Stage(tmp_path) as stage:
-        await stage.cluster(1)
+        await stage.create_cluster(1)
         await stage.server.pause()
-        speaker = stage.speaker(1)
-        controller = stage.controller()
+        speaker = stage.start_speaker(1)
+        controller = stage.start_controller()
 
         async def waits() -> bool:
             code, body = await stage.page(1, "readyz")
@@ -224,7 +224,7 @@ async def inside_an_api_server_away_at_the_start_is_waited_for(tmp_path: Path) -
         )
         assert members(await stage.status(1)) == {}
         await stage.server.resume()
-        await stage.service("web")
+        await stage.create_service("web")
 
         async def announced() -> bool:
             ip = await stage.ip("web")
@@ -235,12 +235,12 @@ async def inside_an_api_server_away_at_the_start_is_waited_for(tmp_path: Path) -
 
 
 async def inside_the_last_good_configuration_stays(tmp_path: Path) -> None:
-    network(1)
+    set_up_network(1)
     async with Stage(tmp_path) as stage:
-        await stage.cluster(1)
-        speaker = stage.speaker(1)
-        stage.controller()
-        await stage.service("web")
+        await stage.create_cluster(1)
+        speaker = stage.start_speaker(1)
+        stage.start_controller()
+        await stage.create_service("web")
         ip = await stage.until("an address", lambda: stage.ip("web"))
 
         async def announcing() -> bool:
@@ -273,12 +273,12 @@ async def inside_the_last_good_configuration_stays(tmp_path: Path) -> None:
 
 
 async def inside_a_stalled_speaker_falls_silent_and_announces_anew(tmp_path: Path) -> None:
-    network(1)
+    set_up_network(1)
     async with Stage(tmp_path) as stage:
-        await stage.cluster(1)
-        speaker = stage.speaker(1)
-        stage.controller()
-        await stage.service("web")
+        await stage.create_cluster(1)
+        speaker = stage.start_speaker(1)
+        stage.start_controller()
+        await stage.create_service("web")
         await stage.until("announced", lambda: speaker.events("serviceAnnounced"))
         speaker.popen.send_signal(signal.SIGSTOP)
         await anyio.sleep(STALL_S)  # the fault itself: longer than the responder's lease
@@ -295,10 +295,10 @@ async def inside_a_stalled_speaker_falls_silent_and_announces_anew(tmp_path: Pat
 
 
 async def inside_a_killed_speaker_takes_its_responder_along(tmp_path: Path) -> None:
-    network(1)
+    set_up_network(1)
     async with Stage(tmp_path) as stage:
-        await stage.cluster(1)
-        speaker = stage.speaker(1)
+        await stage.create_cluster(1)
+        speaker = stage.start_speaker(1)
         status = await stage.until("a status", lambda: stage.status(1))
         responder = status["responder"]["pid"]
         assert running(responder)
@@ -331,10 +331,10 @@ def running(pid: int) -> bool:
 
 
 async def inside_a_lost_responder_ends_the_speaker_with_a_line(tmp_path: Path) -> None:
-    network(1)
+    set_up_network(1)
     async with Stage(tmp_path) as stage:
-        await stage.cluster(1)
-        speaker = stage.speaker(1)
+        await stage.create_cluster(1)
+        speaker = stage.start_speaker(1)
         status = await stage.until("a status", lambda: stage.status(1))
         os.kill(status["responder"]["pid"], 9)
         assert await stage.until("the speaker ends", speaker.popen.poll) == 1

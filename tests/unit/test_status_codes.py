@@ -105,8 +105,8 @@ async def test_what_bfd_has_to_do_with_a_session_that_ended(before, event, fault
     router, monitor = watched(SessionReport(Key(""), path=Path.UP))
     for change in session.take_outputs():
         if isinstance(change, Changed):
-            router._heard(change)
-    router._heard(Changed(State.CONNECT, State.IDLE))
+            router._handle_news(change)
+    router._handle_news(Changed(State.CONNECT, State.IDLE))
     status = session_status(router, monitor)
     assert (status.bfd_fault, LOCKED_OUT in status.error) == (fault, locked_out)
 

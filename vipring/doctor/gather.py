@@ -12,7 +12,7 @@ from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import CONFIGURING
 from vipring import __version__
 from vipring.health.bundle import Bundle
-from vipring.health.collecting.inspector import Reads, failures_of
+from vipring.health.collecting.inspector import Reads, run_reads
 from vipring.health.snapshot import Snapshot
 from vipring.history.journals import Journals
 from vipring.kube.censor import Censor, names_in, reduced, secrets_of
@@ -32,10 +32,10 @@ async def gather(
     reader = _Reader(client, snapshot)
     left_out: dict[str, str] = {}
     if not snapshot.failure:
-        left_out |= await failures_of(reader.object_reads(), 3 * LOG_WAIT_S, progress)
+        left_out |= await run_reads(reader.object_reads(), 3 * LOG_WAIT_S, progress)
         log_reads, skipped = reader.log_reads()
         left_out |= skipped
-        left_out |= await failures_of(log_reads, LOG_WAIT_S, progress)
+        left_out |= await run_reads(log_reads, LOG_WAIT_S, progress)
     objects = sorted(map(reduced, reader.objects), key=lambda tree: (tree["kind"], tree["metadata"]["name"]))
     state = msgspec.to_builtins([snapshot, journals, left_out])
     without = Censor(

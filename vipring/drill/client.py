@@ -132,7 +132,7 @@ class Client:
             if self._over.is_set():
                 break
             if now - due > LATE_S:
-                self._held_up(now, now - due)
+                self._record_stall(now, now - due)
                 due = now
             due += self.answers.interval_s
             self._give_up(now)
@@ -142,7 +142,7 @@ class Client:
             self._close(number)
         self._selector.close()
 
-    def _held_up(self, now: float, seconds: float) -> None:
+    def _record_stall(self, now: float, seconds: float) -> None:
         """Record a stall of this process, and extend all deadlines so that the stall causes no timeout."""
         self.answers.held_up.append((now, seconds))
         for request in (*self._open.values(), *self._followed.values()):

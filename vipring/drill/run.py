@@ -130,7 +130,7 @@ async def play(cluster: Cluster, aim: Target, how: DrillOptions, tell: Tell) -> 
             if how.by_hand:
                 await _wait_for_power_cut(cluster, aim, tell)
             else:
-                problem = await _crashed(cluster, aim, value, tell)
+                problem = await _crash_speaker(cluster, aim, value, tell)
             moved = time.monotonic()
             judged = anyio.current_time() + STEADY_S
             recovered = await recovery(client, how.served_within_s, tell)
@@ -173,7 +173,7 @@ async def play(cluster: Cluster, aim: Target, how: DrillOptions, tell: Tell) -> 
     )
 
 
-async def _crashed(cluster: Cluster, aim: Target, value: str, tell: Tell) -> str | None:
+async def _crash_speaker(cluster: Cluster, aim: Target, value: str, tell: Tell) -> str | None:
     """Crash the owner's speaker and wait until it is ready again. Return an error message on timeout, else None.
 
     The crash is triggered by an annotation on the speaker's Pod, whose `value` identifies this drill.

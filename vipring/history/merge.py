@@ -19,7 +19,7 @@ from vipring.history.outages import combine
 from vipring.history.reports import reporter_sources, reports
 from vipring.history.resets import resets
 from vipring.history.sources import Span, gaps, journal_sources, sources_of
-from vipring.history.tenures import Evidence, evidence, tenures
+from vipring.history.tenures import Evidence, evidence, settle_tenures
 from vipring.history.unannounced import Lapse, lapses
 from vipring.history.waits import Waits
 
@@ -50,7 +50,7 @@ def merge(journals: Journals, since: float) -> Timeline:
     lapsed = lapses(sources, members, missing, period.end)
     for address in sorted(recorded | lapsed, key=_order):
         known = recorded.get(address) or Evidence()
-        owned = tenures(known, covered, gone, blind)
+        owned = settle_tenures(known, covered, gone, blind)
         history = History(address, known, owned, gone, covered, blind)
         whole = combine(
             list(history.moves(period.end)), history.periods(period), lapsed.get(address, ()), period

@@ -107,7 +107,7 @@ def _add_own(found: Mapping[str, Evidence], source: Source) -> None:
             found[address].own.append(Tenure(run.node, since, None, until))
 
 
-def tenures(
+def settle_tenures(
     known: Evidence,
     covered: Mapping[str, Sequence[Span]],
     gone: Mapping[str, Sequence[Departure]],

@@ -38,7 +38,7 @@ from vipring.migrate.steps import (
 from vipring.migrate.workloads import (
     Workload,
     controller_in,
-    converted,
+    convert_and_note,
     speaker_in,
 )
 
@@ -203,7 +203,7 @@ def back(
 
 
 def _convert_and_note(old: Workload, shipped: Store, image: str | None, notes: list[str]) -> Workload:
-    return converted(old, Workload(shipped[Ref(old.ref.kind, _SHIPPED_IN, old.part)]), image, notes)
+    return convert_and_note(old, Workload(shipped[Ref(old.ref.kind, _SHIPPED_IN, old.part)]), image, notes)
 
 
 def _hide_release(draft: Draft, metallb: MetalLB, *, note_if_absent: bool) -> None:

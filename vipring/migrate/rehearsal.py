@@ -14,7 +14,7 @@ from vipring.migrate.steps import Move
 from vipring.migrate.workloads import Workload
 
 
-async def of_migration(client: ApiClient, namespace: str, cluster: Store, move: Move) -> None:
+async def check_migration(client: ApiClient, namespace: str, cluster: Store, move: Move) -> None:
     """Add to `move` the reasons why Kubernetes would reject its Pods.
 
     A check that RBAC forbids is skipped with a note.
@@ -30,10 +30,10 @@ async def of_migration(client: ApiClient, namespace: str, cluster: Store, move: 
     _name_the_flag(move, before, "pass --skip-admission")
 
 
-async def of_chart(
+async def check_chart(
     client: ApiClient, namespace: str, cluster: Store, move: Move, looked_up: list[Tree] | None
 ) -> None:
-    """Like `of_migration`, but without dry runs, as the Helm hook may not create Pods.
+    """Like `check_migration`, but without dry runs, as the Helm hook may not create Pods.
 
     `looked_up` has the namespace's LimitRanges and ResourceQuotas, or is None if Helm could not read them.
     """

@@ -149,13 +149,13 @@ class Cluster:
                 skipped_architectures=skipped.architectures,
             )
 
-        move = await self._checked(cluster, planned_with, skipped, back=back)
+        move = await self._plan_and_check(cluster, planned_with, skipped, back=back)
         lacking = await self._lacking(right for action in move.actions for right in rights(action))
         move.refusals += lacking or await self._rehearse(move)
         if not back:
             move.notes += checks.service_lb(await self._of_service_lb())
         if move.creating and not (lacking or skipped.admission):
-            await rehearsal.of_migration(self._client, self._namespace, cluster, move)
+            await rehearsal.check_migration(self._client, self._namespace, cluster, move)
         return move
 
     async def _of_service_lb(self) -> list[Tree]:
@@ -192,13 +192,13 @@ class Cluster:
                 cluster[ref] = tree
         move = prepare(cluster, chart, key, skipped.nodes, skipped.architectures)
         if move.creating and not skipped.admission:
-            await rehearsal.of_chart(self._client, self._namespace, cluster, move, chart.limits)
+            await rehearsal.check_chart(self._client, self._namespace, cluster, move, chart.limits)
         if move.speakers:
-            return await self._checked(cluster, lambda _: move, skipped, back=False, replaces=True)
+            return await self._plan_and_check(cluster, lambda _: move, skipped, back=False, replaces=True)
         move.refusals += of_kubernetes(await self._client.get("/version", Tree))
         return move
 
-    async def _checked(
+    async def _plan_and_check(
         self,
         cluster: Store,
         planned_with: Callable[[Collection[str]], Move],

@@ -231,7 +231,7 @@ def is_ready(tree: Tree) -> bool:
     return ready and not tree["metadata"].get("deletionTimestamp")
 
 
-def converted(old: Workload, shipped: Workload, image: str | None, notes: list[str]) -> Workload:
+def convert_and_note(old: Workload, shipped: Workload, image: str | None, notes: list[str]) -> Workload:
     """Return a copy of `old` that runs vipring, modelled on the workload `shipped` from vipring's manifests.
 
     Settings that are changed or dropped are described in `notes`. Raises MigrateError.

@@ -94,7 +94,7 @@ class Board:
         self._posted.set()
         self._posted = anyio.Event()
 
-    def progress(self, name: str, step: str) -> None:
+    def set_progress(self, name: str, step: str) -> None:
         """Record the current loading step of a document, which the web page shows until the document arrives."""
         self._steps[name] = step
 

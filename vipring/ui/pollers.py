@@ -70,7 +70,7 @@ class Pollers:
                 self._board.inspector = replace(self._board.inspector, client=None)
 
     async def _visit(self, cluster: Collector, tasks: TaskGroup) -> None:
-        first = await cluster.snapshot(partial(self._board.progress, OVERVIEW))
+        first = await cluster.snapshot(partial(self._board.set_progress, OVERVIEW))
         pause_s = self._post_overview(first, cluster.client)
         # Journal polling can start only now, because it needs the Pod list from the first snapshot.
         tasks.start_soon(self._poll_timeline, cluster)
@@ -92,7 +92,7 @@ class Pollers:
         return self._post(OVERVIEW, known, began, max(OVERVIEW_S, len(known.addresses) / ROWS_PER_S))
 
     async def _poll_timeline(self, cluster: Collector) -> None:
-        progress = partial(self._board.progress, TIMELINE)
+        progress = partial(self._board.set_progress, TIMELINE)
         while True:
             await self._journals.poll(cluster.client, cluster.pods, cluster.reporters, progress)
             began = time.process_time()

@@ -231,7 +231,7 @@ def _defined(crd: Obj) -> str:
     return f"{crd['spec']['names']['plural']}.{crd['spec']['group']}"
 
 
-def custom_defaults(store: Store, kind: Kind, obj: Obj) -> None:
+def apply_custom_defaults(store: Store, kind: Kind, obj: Obj) -> None:
     """Fill in the defaults that the schema of a custom kind names."""
     if not kind.custom:
         return

@@ -147,7 +147,7 @@ class Store:
             default = DEFAULTERS.get(kind.resource)
             if default is not None:
                 default(new)
-            lifecycle.custom_defaults(self, kind, new)
+            lifecycle.apply_custom_defaults(self, kind, new)
             if kind.resource == "services" and old is not None:
                 drop_fields_of_other_types(new["spec"], old["spec"])
             validate(kind, new)

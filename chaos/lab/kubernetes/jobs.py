@@ -75,7 +75,7 @@ class JobRunner:
             host_ips=_LOOPBACK,
             api=(_LOOPBACK[0], 0),
         )
-        kubeconfig = self._plane.kubeconfig_of(pod.metadata.namespace, pod.spec.service_account_name)
+        kubeconfig = self._plane.write_kubeconfig(pod.metadata.namespace, pod.spec.service_account_name)
         began = now_text()
         done = subprocess.run(
             image.command(container.command, [expand(word, variables) for word in container.args]),

@@ -168,7 +168,7 @@ class ControlPlane:
         """What the processes of this name have printed."""
         return (self.directory / f"{name}.out").read_text(encoding="utf-8", errors="replace")
 
-    def token_of(self, namespace: str, account: str, *, bound_to: str = "") -> str:
+    def mint_token(self, namespace: str, account: str, *, bound_to: str = "") -> str:
         """A token of a service account. With `bound_to` it is valid only while the Secret of that name exists."""
         spec: dict[str, object] = {"expirationSeconds": 86400}
         if bound_to:
@@ -181,9 +181,9 @@ class ControlPlane:
             raise LabError(f"a token for {namespace}/{account}: {answer.json()['message']}")
         return str(answer.json()["status"]["token"])
 
-    def kubeconfig_of(self, namespace: str, account: str) -> Path:
+    def write_kubeconfig(self, namespace: str, account: str) -> Path:
         """Write a kubeconfig of a service account. As in a Pod, its new token is in a file: ACCOUNT.token beside it."""
-        token = self._write_file(f"{account}.token", self.token_of(namespace, account))
+        token = self._write_file(f"{account}.token", self.mint_token(namespace, account))
         return self._write_file(f"{account}.kubeconfig", kubeconfig_text(self.url, self.ca_pem, token))
 
     def client(self) -> httpx2.Client:

@@ -83,7 +83,7 @@ class Stage:
         self.speaker.say(config(*peers, pool=pool), services)
         return self.speaker
 
-    async def forwarding(self, names):
+    async def start_forwarding(self, names):
         """Start these routers and a speaker that calls them, and wait until they forward to it."""
         for name in names:
             await self.add(name)

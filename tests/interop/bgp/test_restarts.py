@@ -64,7 +64,7 @@ async def test_routers_forward_until_the_next_speaker_has_told_all(end, ipv6, ex
 
 async def test_routers_forward_while_a_session_gets_other_settings(tmp_path):
     async with stage(NAMES, tmp_path) as on:
-        await on.forwarding(NAMES)
+        await on.start_forwarding(NAMES)
         lost = {name: await on.watch(name) for name in NAMES}
         on.speaker.say(config(*(on.peer(name, hold_time="30s") for name in NAMES)))
         for name in NAMES:
@@ -88,7 +88,7 @@ async def test_a_router_that_the_configuration_names_no_more_forgets_at_once(tmp
 
 async def test_routers_forget_a_node_that_shuts_down_at_once(tmp_path):
     async with stage(NAMES, tmp_path) as on:
-        await on.forwarding(NAMES)
+        await on.start_forwarding(NAMES)
         on.speaker.shut_down()
         for name in NAMES:
             await becomes(lambda name=name: on.in_kernel(name), set(), RESTART_S / 4)
@@ -96,7 +96,7 @@ async def test_routers_forget_a_node_that_shuts_down_at_once(tmp_path):
 
 async def test_routers_forget_a_speaker_that_stays_away(tmp_path):
     async with stage(NAMES, tmp_path) as on:
-        await on.forwarding(NAMES)
+        await on.start_forwarding(NAMES)
         # The routers' timers start when the connection closes, which is before `end` returns.
         ended = time.monotonic()
         on.speaker.end()

@@ -10,7 +10,7 @@ from chaos.stage import Stage
 from election.order import digest
 from speaker.drill import ANNOTATION
 from tests.lab.support.doctor_lab import WEB
-from tests.lab.support.drill_lab import AGREES_MS, drill, measured
+from tests.lab.support.drill_lab import AGREES_MS, drill, drill_and_measure
 
 pytestmark = pytest.mark.alone
 
@@ -35,7 +35,7 @@ def can_be_interrupted():
 async def test_a_drill_measures_what_the_lab_measures_and_cleans_up(lab):
     stage = Stage(lab)
 
-    crash = await measured(lab, WEB)
+    crash = await drill_and_measure(lab, WEB)
     said = crash.said
     print(f"crash: said {said}, recorded {crash.recorded_ms:.1f} ms")
     assert said.gap_ms == pytest.approx(crash.recorded_ms, abs=AGREES_MS)

@@ -18,7 +18,7 @@ from election.order import digest
 from tests.lab.commands.conftest import declared_dead, healthy_tab
 from tests.lab.support.browser import WIDE, expect, screenshots, violations
 from tests.lab.support.doctor_lab import WEB
-from tests.lab.support.drill_lab import AGREES_MS, SERVICE, measured
+from tests.lab.support.drill_lab import AGREES_MS, SERVICE, drill_and_measure
 
 pytestmark = [pytest.mark.alone, pytest.mark.timeout(180)]
 
@@ -49,7 +49,7 @@ async def cut(lab, url, browser, served_since):
     async with healthy_tab(browser, url) as seen.page:
         assert await declared_dead(lab, lab.nodes, served_since) == set()
         await seen.page.evaluate(WHEN_SHOWN, ["findings", f"NodeDownwarningnode {owner}"])
-        seen.drill = await measured(lab, WEB, "--by-hand", once="pull the plug", act=pull_the_plug)
+        seen.drill = await drill_and_measure(lab, WEB, "--by-hand", once="pull the plug", act=pull_the_plug)
         yield seen
 
 

@@ -115,7 +115,9 @@ async def drill(
     return await process.wait(), output.decode(), told
 
 
-async def measured(lab: Lab, vip: str, *arguments: str, once: str = "", act: Act | None = None) -> Measured:
+async def drill_and_measure(
+    lab: Lab, vip: str, *arguments: str, once: str = "", act: Act | None = None
+) -> Measured:
     """A drill, beside which the lab's own client sends echoes through the same address."""
     probe = await running.start_probe(
         lab.client_exec, lab.run_dir / "probe.jsonl", "udp", vip, install.ECHO_PORT, rate=RATE
@@ -140,7 +142,7 @@ async def _compare(count: int) -> None:
     async with drilled_lab() as (lab, vip):
         off = []
         for number in range(1, count + 1):
-            found = await measured(lab, vip)
+            found = await drill_and_measure(lab, vip)
             said = found.said
             assert said.gap_ms is not None
             off.append(said.gap_ms - found.recorded_ms)

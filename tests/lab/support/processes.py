@@ -36,7 +36,7 @@ CONFINED = (
 """Put before a command: a mount namespace with a read-only root, no HOME, CAP_NET_RAW and no other capability."""
 
 
-def network(nodes: int) -> None:
+def set_up_network(nodes: int) -> None:
     """Loopback and one bridge named eth0 with the addresses of the nodes, which do not count as just booted."""
     commands = ["link set lo up", "link add eth0 type bridge", "link set eth0 up"]
     commands += [f"addr add 198.18.0.{10 + number}/16 dev eth0" for number in range(1, nodes + 1)]
@@ -112,7 +112,7 @@ class Stage:
         group = "discovery.k8s.io/v1" if kind == "EndpointSlice" else "v1"
         await self.api.create(path, {"apiVersion": group, "kind": kind, "metadata": metadata, **rest}, dict)
 
-    async def cluster(self, nodes: int, config: str = CONFIG) -> None:
+    async def create_cluster(self, nodes: int, config: str = CONFIG) -> None:
         """Nodes with their speaker pods, and the ConfigMap."""
         for number in range(1, nodes + 1):
             await self.create("/api/v1/nodes", "Node", f"n{number}")
@@ -134,7 +134,7 @@ class Stage:
         status = {"status": {"phase": "Running", "podIP": f"198.18.0.{10 + number}"}}
         await self.api.patch(f"{path}/speaker-{number}/status", status, dict)
 
-    async def service(self, name: str, *, ready: bool = True) -> None:
+    async def create_service(self, name: str, *, ready: bool = True) -> None:
         """A LoadBalancer Service in namespace default with one endpoint on n1."""
         await self.create(
             "/api/v1/namespaces/default/services",
@@ -159,7 +159,7 @@ class Stage:
 
     # Processes
 
-    def speaker(
+    def start_speaker(
         self,
         number: int,
         secret: str = "first-secret",
@@ -185,11 +185,11 @@ class Stage:
         args = ["speaker", "--port=7472", "--config=config", *flags]
         return self._start(f"speaker-n{number}", args, env, python, before)
 
-    def controller(self) -> Process:
+    def start_controller(self) -> Process:
         """Start the controller."""
         return self._start("controller", ["controller", "--port=7473", "--host=127.0.0.1"], {}, ())
 
-    def reporter(self) -> Process:
+    def start_reporter(self) -> Process:
         """Start a reporter on node n1."""
         return self._start(
             "reporter",

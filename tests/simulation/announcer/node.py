@@ -418,7 +418,7 @@ class Node:
             if event.state is State.CONFLICTED:
                 self.segment.conflicted(self, event.address)
         elif isinstance(event, Announced):
-            self.decider.announced(event.address)
+            self.decider.record_announced(event.address)
             self.knew.setdefault(event.address, self.now)
         elif isinstance(event, InterfacesChanged):
             self.facts.interfaces = tuple(view.name for view in event.interfaces)

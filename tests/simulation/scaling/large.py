@@ -133,17 +133,17 @@ class LargeCluster:
         self._give(self._watches.take_reading, Reading(config, "resources"))
 
     def set_node(self, node, **labels):
-        self._give(self._watches._node, Upserted(node_object(node, labels, [address_of(node)]), None))
+        self._give(self._watches._apply_node, Upserted(node_object(node, labels, [address_of(node)]), None))
 
     def set_pod(self, node, phase="Running"):
         spec = PodSpec(
             node_name=node, containers=[Container("speaker", "vipring", args=["speaker", "--port=7472"])]
         )
         made = structs.replace(pod(f"speaker-{node}", node, str(address_of(node)), phase), spec=spec)
-        self._give(self._watches._pod, Upserted(made, None))
+        self._give(self._watches._apply_pod, Upserted(made, None))
 
     def delete_pod(self, node):
-        self._give(self._watches._pod, Deleted(pod(f"speaker-{node}", node, "")))
+        self._give(self._watches._apply_pod, Deleted(pod(f"speaker-{node}", node, "")))
 
     def set_service(self, name, address, nodes, policy="Cluster", *, spread=False):
         plain = service(name, str(address), policy=policy)
@@ -156,7 +156,7 @@ class LargeCluster:
             name, "default", labels=dict([("kubernetes.io/service-name", name), CONTROLLER])
         )
         piece = EndpointSlice(metadata, endpoints=list(map(endpoint, nodes)), ports=(EndpointPort(8080),))
-        self._give(self._watches._service, Upserted(made, None))
+        self._give(self._watches._apply_service, Upserted(made, None))
         self._give(self.speaker.state.decider.set_slice, piece)
 
     def join(self, node):

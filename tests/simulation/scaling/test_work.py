@@ -44,7 +44,7 @@ EXEMPT = {
     # The responder is sent the names of all members again.
     "Claims.repeat_members": {"own metadata"},
     # The relay locates and numbers all Nodes again.
-    "RelayCore._read_nodes": {"new Node"},
+    "RelayCore._update_nodes": {"new Node"},
 }
 """The functions that do work for every node, with the steps in which they may. What they call is not counted either."""
 

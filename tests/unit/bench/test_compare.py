@@ -96,7 +96,7 @@ def played(tmp_path, monkeypatch):
 
 
 def test_each_program_gets_the_image_that_the_manifest_names(directory):
-    archives = MetalLB.read(directory).archives(directory)
+    archives = MetalLB.read(directory).write_archives(directory)
     with tarfile.open(archives["metallb/speaker:v0.16.2"]) as archive:
         assert json.load(archive.extractfile("manifest.json"))[0]["RepoTags"] == ["metallb/speaker:v0.16.2"]
         assert json.load(archive.extractfile("config.json"))["config"]["Entrypoint"] == ["/speaker"]

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from bench import speaker_rest
-from bench.limits import Limit, failures
+from bench.limits import Limit, report_limits
 from bench.processes import Reading, Usage, peak_mb, usage
 from chaos.family import Family
 
@@ -16,8 +16,8 @@ pytestmark = pytest.mark.slow(seconds=1)
 def test_one_broken_limit_is_told_and_ends_with_one(capsys: pytest.CaptureFixture[str]) -> None:
     kept = Limit("p50", 150.0, 150.0, "us")
     broken = Limit("not answered", 1.0, 0.0, "")
-    assert failures([kept]) == 0
-    assert failures([kept, broken]) == 1
+    assert report_limits([kept]) == 0
+    assert report_limits([kept, broken]) == 1
     lines = capsys.readouterr().out.splitlines()[1:]
     assert lines == ["kept    p50: 150 us, at most 150", "BROKEN  not answered: 1, at most 0"]
 
@@ -53,7 +53,7 @@ def test_the_relay_may_not_double_its_cpu_time_on_any_machine(speed, added, stat
     off = nodes(core=0.0125 / speed)
     on = nodes(core=(0.0125 + added) / speed)
     assert (
-        failures(speaker_rest.relay_limits(speaker_rest.Row(10, off.speakers, (), (), with_relay=on)))
+        report_limits(speaker_rest.relay_limits(speaker_rest.Row(10, off.speakers, (), (), with_relay=on)))
         == status
     )
 
@@ -78,11 +78,14 @@ def test_one_family_does_not_get_the_memory_of_two() -> None:
 )
 def test_only_times_and_cpu_use_may_exceed_their_limit_by_a_fifth(found, unit, status) -> None:
     limit = Limit("figure", found, 100, unit)
-    assert (limit.kept, failures([limit])) == (False, status)
+    assert (limit.kept, report_limits([limit])) == (False, status)
 
 
 def test_a_time_without_a_margin_fails_just_above_its_limit() -> None:
-    assert [failures([Limit("figure", found, 100, "ms", margin=False)]) for found in (100, 101)] == [0, 1]
+    assert [report_limits([Limit("figure", found, 100, "ms", margin=False)]) for found in (100, 101)] == [
+        0,
+        1,
+    ]
 
 
 def test_a_reading_of_this_process_moves_with_it() -> None:

@@ -49,7 +49,7 @@ def test_a_connection_without_an_answer_is_broken(answer, broken):
     async def count():
         async with await asyncio.start_server(serve, "127.0.0.1", 0) as server:
             clients = Clients(server.sockets[0].getsockname()[1])
-            await clients.connection("new", "127.0.0.1", 0)
+            await clients.hold_connection("new", "127.0.0.1", 0)
         return clients.figures["new"], clients.figures["new_broken"]
 
     assert asyncio.run(count()) == (1, broken)

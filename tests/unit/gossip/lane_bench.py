@@ -41,7 +41,9 @@ def live(made: Bench, seconds: float, silent: set[str], *, wire: WireAnswer | No
             answers: list[Output] = []
             for output in of(MemberDoubtful, taken):
                 if wire is not None:
-                    made.node.wire_evidence(output.view.name, wire, own_link_proven=True, now=made.now)
+                    made.node.receive_wire_evidence(
+                        output.view.name, wire, own_link_proven=True, now=made.now
+                    )
             for to, message in made.messages(taken):
                 if isinstance(message, Ping) and message.node not in silent:
                     answers += made.hear(Ack(message.seq), source=to)

@@ -80,7 +80,7 @@ class MonitorBench(Bench):
         return self.tell(name, alive(name, self.numbers[name], incarnation, meta))
 
     def feed_wire_answer(self, name, answer, *, proven=True):
-        self.node.wire_evidence(name, answer, own_link_proven=proven, now=self.now)
+        self.node.receive_wire_evidence(name, answer, own_link_proven=proven, now=self.now)
         return self.answer(self.node.take_outputs())
 
     def answer(self, outputs):

@@ -35,7 +35,7 @@ def test_whose_link_comes_back_gives_nobody_up_for_the_time_without_it() -> None
             made.hear(alive(name, number, meta=META))
         live(made, 1.0, set())
         live(made, 1.5, {"y", "z"})
-        made.node.wire_evidence("y", WireAnswer.ANSWERED, own_link_proven=True, now=made.now)
+        made.node.receive_wire_evidence("y", WireAnswer.ANSWERED, own_link_proven=True, now=made.now)
         before = made.node.counters.verdicts
         live(made, 0.15, {"z"}, wire=WireAnswer.SILENT)
         assert made.node.counters.verdicts == before, seed

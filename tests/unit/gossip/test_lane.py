@@ -544,7 +544,7 @@ def test_who_left_is_not_asked_again() -> None:
 
 def test_wire_evidence_about_nobody_is_nothing() -> None:
     for made in (bench("a"), Bench()):
-        made.node.wire_evidence("nobody", WireAnswer.ANSWERED, own_link_proven=True, now=made.now)
+        made.node.receive_wire_evidence("nobody", WireAnswer.ANSWERED, own_link_proven=True, now=made.now)
         assert made.node.counters.vetoes == 0
 
 
@@ -555,7 +555,7 @@ def test_of_two_who_has_a_wire_accuses_nobody_without_a_proof_even_where_the_oth
     made = bench("a")
     live(made, 1.0, set())
     if has_wire:
-        made.node.wire_evidence("a", WireAnswer.NO_WIRE, own_link_proven=False, now=made.now)
+        made.node.receive_wire_evidence("a", WireAnswer.NO_WIRE, own_link_proven=False, now=made.now)
     live(made, 1.5, {"a"})
     assert made.node.counters.verdicts == (not has_wire)
 

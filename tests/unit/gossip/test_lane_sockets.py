@@ -70,7 +70,7 @@ async def hear_of_death(ring: Ring, wire: WireAnswer | None) -> str:
             if isinstance(event, MemberDead):
                 return event.view.name
             if isinstance(event, MemberDoubtful) and wire is not None:
-                await ring.wire_evidence(event.view.name, wire, own_link_proven=True)
+                await ring.receive_wire_evidence(event.view.name, wire, own_link_proven=True)
     raise AssertionError("the ring was closed")
 
 
@@ -92,6 +92,6 @@ async def test_a_member_that_falls_silent_is_found(wire: WireAnswer | None) -> N
 
 async def test_evidence_needs_a_running_ring() -> None:
     async with made("a") as ring:
-        await ring.wire_evidence("b", WireAnswer.SILENT, own_link_proven=True)
+        await ring.receive_wire_evidence("b", WireAnswer.SILENT, own_link_proven=True)
     with pytest.raises(UsageError, match="does not run"):
-        await ring.wire_evidence("b", WireAnswer.SILENT, own_link_proven=True)
+        await ring.receive_wire_evidence("b", WireAnswer.SILENT, own_link_proven=True)

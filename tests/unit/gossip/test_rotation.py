@@ -34,8 +34,8 @@ def keys(of: Rotation) -> tuple[bytes, bytes]:
 def test_a_key_is_accepted_then_used_then_alone() -> None:
     rotation = Rotation(A, overlap_s=60.0, now=100.0)
     assert (keys(rotation), rotation.next_deadline()) == ((b"a", b""), None)
-    assert not rotation.read(A, 110.0)
-    assert rotation.read(B, 120.0)
+    assert not rotation.record_secret(A, 110.0)
+    assert rotation.record_secret(B, 120.0)
     assert keys(rotation) == (b"a", b"b")
     assert rotation.next_deadline() == 150.0
     assert not rotation.handle_timer(149.9)
@@ -49,8 +49,8 @@ def test_a_key_is_accepted_then_used_then_alone() -> None:
 
 def test_a_change_during_a_change_keeps_all_three() -> None:
     rotation = Rotation(A, overlap_s=60.0, now=0.0)
-    rotation.read(B, 10.0)
-    rotation.read(C, 20.0)
+    rotation.record_secret(B, 10.0)
+    rotation.record_secret(C, 20.0)
     assert keys(rotation) == (b"a", b"bc")
     rotation.handle_timer(50.0)
     assert keys(rotation) == (b"cba", b"")
@@ -62,8 +62,8 @@ def test_a_change_during_a_change_keeps_all_three() -> None:
 
 def test_a_change_that_is_taken_back_leaves_the_first_key_in_use() -> None:
     rotation = Rotation(A, overlap_s=60.0, now=0.0)
-    rotation.read(B, 10.0)
-    rotation.read(A, 20.0)
+    rotation.record_secret(B, 10.0)
+    rotation.record_secret(A, 20.0)
     assert keys(rotation)[0][:1] == b"a"
     assert set(rotation.keyring().keys) == {A, B}
     rotation.handle_timer(80.0)
@@ -74,7 +74,7 @@ def test_a_change_that_is_taken_back_leaves_the_first_key_in_use() -> None:
 def test_keys_are_bounded_and_the_one_in_use_stays() -> None:
     rotation = Rotation(A, overlap_s=60.0, now=0.0)
     for number in range(100):
-        rotation.read(bytes([number]) * 16, float(number) / 100)
+        rotation.record_secret(bytes([number]) * 16, float(number) / 100)
     held = rotation.keyring()
     assert len(held.keys) <= 8
     assert held.keys[0] == A
@@ -95,7 +95,7 @@ def test_members_that_read_the_key_up_to_half_the_overlap_apart_always_understan
         for rotation, read_at in ((here, 10.0), (there, 10.0 + apart)):
             rotation.handle_timer(now)
             if now >= read_at:
-                rotation.read(B, now)
+                rotation.record_secret(B, now)
         for sender, receiver in ((here, there), (there, here)):
             sealed = sender.keyring().encrypt(b"text", bytes(12), b"")
             assert receiver.keyring().decrypt(sealed, bytes(12), b"") is not None, now
@@ -169,9 +169,9 @@ def steps() -> Iterator[tuple[str, Keyring]]:
     """Two members change from A to B, the second as late as it may be."""
     overlap = 60.0
     members = {name: Rotation(A, overlap_s=overlap, now=0.0) for name in "ab"}
-    members["a"].read(B, 10.0)
+    members["a"].record_secret(B, 10.0)
     yield "a", members["a"].keyring()
-    members["b"].read(B, 39.0)
+    members["b"].record_secret(B, 39.0)
     yield "b", members["b"].keyring()
     for now in (40.0, 69.0, 70.0, 99.0):
         for name, rotation in members.items():

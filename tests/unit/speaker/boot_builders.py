@@ -30,10 +30,10 @@ def decider(*services, nodes=3):
         empty.metadata.labels.update([CONTROLLER])
         endpoints = [Endpoint([ip], node_name=name) for name, ip in pods.items()]
         made.set_slice(msgspec.structs.replace(empty, endpoints=endpoints, ports=(EndpointPort(80),)))
-    return settled(made)
+    return settle(made)
 
 
-def settled(made):
+def settle(made):
     while made.pending:
         made.take(1.0)
     return made

@@ -16,7 +16,7 @@ from speaker.ring.apiserver import CONFIRM_S, HOLD_S, LONGEST_HOLD_S, SETTLE_S
 from speaker.ring.members import lost_by
 from speaker.status import ApiServerStatus, vip_status
 from tests.edits import edited
-from tests.unit.speaker.boot_builders import decider, settled
+from tests.unit.speaker.boot_builders import decider, settle
 from tests.unit.speaker.booted import RUNNING, WAITING, Booted
 from tests.unit.speaker.builders import node, view
 
@@ -50,12 +50,12 @@ class Server:
         self.ring.table.replace(view(name, "", meta=said.encode()) for name, said in alive.items())
         for name, said in self.others.items():
             self.decider.set_member(name, said and lost_by(said), "memberUpdated")
-        settled(self.decider)
-        self.keeper.checked(ApiServerStatus("https://198.18.0.1:6443", state))
+        settle(self.decider)
+        self.keeper.record_check(ApiServerStatus("https://198.18.0.1:6443", state))
         for _ in range(round(seconds / STEP_S) + 1):
             self.keeper.update(self.now)
             self.decider.set_member("n1", lost_by(self.ring.advertised_meta), "joined")
-            settled(self.decider)
+            settle(self.decider)
             self.now += STEP_S
         assert self.decider.owner(OTHER) == "n1"
         return self.decider.owner(ADDRESS)
@@ -154,7 +154,7 @@ def test_the_server_is_the_nodes_own_endpoint_on_the_port_that_is_no_further_one
     server.decider.set_slice(
         msgspec.structs.replace(piece, ports=(EndpointPort(further), EndpointPort(6443)))
     )
-    settled(server.decider)
+    settle(server.decider)
     assert server.keeper.server() == "https://198.18.0.1:6443"
 
 

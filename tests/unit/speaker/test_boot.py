@@ -15,7 +15,7 @@ from speaker.logevents import Line
 from speaker.ring.members import lost_by
 from speaker.ring.shell import meta
 from speaker.status import BOOT_WAIT_S, KUBE_PROXY, POD_NETWORK, SERVICE_PROXY, WaitStatus
-from tests.unit.speaker.boot_builders import EVERYWHERE, ONLY_HERE, decider, settled
+from tests.unit.speaker.boot_builders import EVERYWHERE, ONLY_HERE, decider, settle
 
 OTHERS = frozenset({"n2", "n3"})
 ON_N2, ON_N3 = (EndpointAddress(ip_address(f"198.19.{each}.2").packed, 80) for each in (2, 3))
@@ -37,7 +37,7 @@ class Node:
         self.refusing = ()
         self.wait = BootWait("n1", lambda: self.found, lambda: self.listed, booted=booted)
         if proxy:
-            self.wait.proxy_works()
+            self.wait.record_proxy_works()
 
     def run(self, seconds):
         for _ in range(round(seconds / 0.25)):
@@ -100,7 +100,7 @@ def test_a_booted_node_waits_for_its_own_proxy(found):
     assert booted.lines == []
     assert booted.run(60) == WaitStatus(SERVICE_PROXY)
     assert booted.wait.leaves_to == OTHERS
-    booted.wait.proxy_works()
+    booted.wait.record_proxy_works()
     assert booted.run(0.25) is None
     assert booted.wait.unproven is False
     assert booted.lines == ["waitingForServiceProxy"]
@@ -234,7 +234,7 @@ def test_a_waiting_node_keeps_only_the_elected_addresses_that_no_other_can_serve
     prefixes = withheld(made.election, "n1", OTHERS)
     said = lost_by(Meta.decode(meta("0", eligible=True, lost=prefixes, waiting=True)))
     made.set_members({"n1": said, "n2": frozenset(), "n3": frozenset()}, "joined")
-    settled(made)
+    settle(made)
     assert made.owned() == [ip_address("198.18.1.40")]
     assert made.unowned == 0
     assert withheld(made.election, "n1", OTHERS) == prefixes
@@ -247,7 +247,7 @@ def test_only_addresses_that_the_node_would_win_take_room_in_the_metadata():
     prefixes = withheld(made.election, "n1", OTHERS)
     assert fits(prefixes, by_segment=True)
     made.set_members({"n1": prefixes, "n2": frozenset(), "n3": frozenset()}, "joined")
-    settled(made)
+    settle(made)
     assert set(made.owned()) == {ip_address(f"198.18.1.{each}") for each in range(0, 200, 20)}
 
 
@@ -264,8 +264,8 @@ def test_a_waiting_node_advertises_only_the_routes_that_no_other_has():
     made = decider(("198.18.2.1", "Cluster", EVERYWHERE), ("198.18.2.2", "Local", ONLY_HERE))
     both = made.table
     made.leave_to(OTHERS)
-    settled(made)
+    settle(made)
     assert made.table == {ip_address("198.18.2.2")}
     made.leave_to(frozenset())
-    settled(made)
+    settle(made)
     assert (made.table, len(both)) == (both, 2)

@@ -4,7 +4,7 @@ import pytest
 
 from speaker.readiness import first_reason
 from speaker.status import BOOT_WAIT_S, POD_NETWORK, SERVICE_PROXY, Unready, WaitStatus
-from tests.unit.speaker.boot_builders import EVERYWHERE, ONLY_HERE, decider, settled
+from tests.unit.speaker.boot_builders import EVERYWHERE, ONLY_HERE, decider, settle
 from tests.unit.speaker.booted import ALL, GAVE_UP, LOCAL, NOTHING, RUNNING, WAITING, WEB, Booted
 
 pytestmark = pytest.mark.usefixtures("no_packets")
@@ -82,7 +82,7 @@ def test_a_late_configuration_does_not_make_the_node_eligible():
     made.set_config(config)
     assert booted.run_and_read_withheld() == ALL
     assert made.pending is True
-    settled(made)
+    settle(made)
     assert booted.run_and_read_withheld() == ALL
 
 

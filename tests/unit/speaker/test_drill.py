@@ -19,7 +19,7 @@ def pod(value, name="speaker-a", node="n1"):
 
 def told(*pods):
     drill = Drill("n1")
-    return [drill.read_request(each) for each in pods]
+    return [drill.handle_pod(each) for each in pods]
 
 
 def test_a_new_value_ends_it():

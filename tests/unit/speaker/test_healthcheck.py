@@ -50,7 +50,7 @@ def advance_to(made, now):
 
 def lagging():
     made = with_new_pod()
-    made.warmup.answered(WEB, lags=True)
+    made.warmup.record_answer(WEB, lags=True)
     advance_to(made, 5.0)
     assert made.owner(VIP) == OLD
     return made
@@ -66,14 +66,14 @@ def test_the_wait_has_a_limit():
     assert made.owner(VIP) == OLD
     advance_to(made, LAG_S)
     assert made.owner(VIP) == NEW
-    made.warmup.answered(WEB, lags=True)
+    made.warmup.record_answer(WEB, lags=True)
     assert not made.warmup.pending_checks()
 
 
 @pytest.mark.parametrize(
     "event",
     [
-        lambda made: made.warmup.answered(WEB, lags=False),
+        lambda made: made.warmup.record_answer(WEB, lags=False),
         lambda made: made.set_members([NEW, THIRD], "memberDead"),
         lambda made: made.set_slice(piece("web", NEW, THIRD)),
     ],
@@ -91,7 +91,7 @@ def rolled_out(*, serving=True):
     made = decider_of(NEW, OLD)
     made.set_slice(piece("web", OLD, NEW))
     made.take(0.0)
-    made.warmup.answered(WEB, lags=True)
+    made.warmup.record_answer(WEB, lags=True)
     terminate(made, serving=serving)
     return made
 
@@ -154,7 +154,7 @@ def test_a_second_new_pod_does_not_but_the_death_of_its_node_does():
     made = decider_of(NEW, THIRD)
     made.set_slice(piece("web", *NODES))
     made.take(0.0)
-    made.warmup.answered(WEB, lags=True)
+    made.warmup.record_answer(WEB, lags=True)
     advance_to(made, 5.0)
     assert made.owner(VIP) != NEW
     made.set_members([NEW, THIRD], "memberDead")

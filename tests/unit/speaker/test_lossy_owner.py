@@ -14,7 +14,7 @@ from speaker.ring.lossylink import HOLD_S, TURN_S, LossyLink
 from speaker.ring.members import lost_by
 from speaker.ring.table import MemberTable
 from speaker.status import vip_status
-from tests.unit.speaker.boot_builders import EVERYWHERE, ONLY_HERE, decider, settled
+from tests.unit.speaker.boot_builders import EVERYWHERE, ONLY_HERE, decider, settle
 from tests.unit.speaker.booted import RUNNING, Booted
 from tests.unit.speaker.builders import view
 
@@ -79,7 +79,7 @@ class Owner:
             self.now += 1
             self.keeper.update(self.now, tick=True)
             self.decider.set_member("n1", lost_by(self.ring.advertised_meta), "joined")
-            settled(self.decider)
+            settle(self.decider)
         assert self.decider.owner(ALONE) == "n1"
         return self.decider.owner(self.address) == "n1"
 

@@ -9,7 +9,7 @@ from speaker.announcer import MissingRules
 from speaker.boot.proxyloss import AGAIN_S
 from speaker.relay.proxywait import KubeProxyWait
 from speaker.status import BOOT_WAIT_S, KUBE_PROXY, KUBE_PROXY_LOST, WaitStatus
-from tests.unit.speaker.boot_builders import EVERYWHERE, ONLY_HERE, decider, settled
+from tests.unit.speaker.boot_builders import EVERYWHERE, ONLY_HERE, decider, settle
 from tests.unit.speaker.booted import ALL, GAVE_UP, NOTHING, RUNNING, WAITING, WEB, Booted
 from tests.unit.speaker.builders import view
 from tests.unit.speaker.states import samples
@@ -61,7 +61,7 @@ def test_it_withdraws_the_routes_that_another_node_has():
     node = flushed(made, n2=RUNNING)
     assert [bool(made.offers(ip_address(each))) for each in (shared, own)] == [True, True]
     node.run_and_read_withheld()
-    settled(made)
+    settle(made)
     assert [bool(made.offers(ip_address(each))) for each in (shared, own)] == [False, True]
 
 

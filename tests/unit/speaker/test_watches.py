@@ -148,8 +148,8 @@ def test_trouble_with_the_api_server_is_logged_counted_and_shown() -> None:
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
     with capture_logs() as lines:
-        feed._trouble("nodes", Trouble("refused", 1.0))
-        feed._trouble("pods", ObjectSkipped("unreadable"))
+        feed._record_trouble("nodes", Trouble("refused", 1.0))
+        feed._record_trouble("pods", ObjectSkipped("unreadable"))
     assert lines == [
         {"log_level": "warning", "event": "apiTrouble", "kind": "nodes", "error": "refused"},
         {"log_level": "warning", "event": "objectSkipped", "kind": "pods", "error": "unreadable"},
@@ -165,9 +165,9 @@ def test_the_ring_hears_of_a_node_that_is_gone() -> None:
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
     node = Node(metadata=ObjectMeta(name="n2"))
-    feed._node(Upserted(node, None))
+    feed._apply_node(Upserted(node, None))
     assert not gone
-    feed._node(Deleted(node))
+    feed._apply_node(Deleted(node))
     assert gone == ["n2"]
 
 
@@ -193,9 +193,9 @@ def test_a_silent_node_is_forgotten_once_it_and_its_pod_are_deleted(pod_first: b
     )
     silent = Node(ObjectMeta(name="n9"), status=NodeStatus([NodeCondition("Ready", "Unknown")]))
     its_pod = pod("speaker-9", "n9", "198.18.0.19")
-    feed._node(Upserted(silent, None))
-    feed._pod(Upserted(its_pod, None))
-    deletions = [lambda: feed._node(Deleted(silent)), lambda: feed._pod(Deleted(its_pod))]
+    feed._apply_node(Upserted(silent, None))
+    feed._apply_pod(Upserted(its_pod, None))
+    deletions = [lambda: feed._apply_node(Deleted(silent)), lambda: feed._apply_pod(Deleted(its_pod))]
     for delete in reversed(deletions) if pod_first else deletions:
         delete()
         assert speaker.peers.running() == []
@@ -213,7 +213,7 @@ def test_a_new_resource_version_alone_causes_no_work(kind) -> None:
         on_pods=speaker.on_pods,
     )
     speaker.responders = []
-    handle = feed._node if kind is Node else feed._pod
+    handle = feed._apply_node if kind is Node else feed._apply_pod
     old = kind(ObjectMeta("n2", resource_version="1"))
     handle(Upserted(kind(ObjectMeta("n2", resource_version="2")), old))
     assert not speaker.mock_calls

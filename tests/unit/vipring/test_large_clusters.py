@@ -224,7 +224,7 @@ async def test_the_page_asks_a_sample_of_the_nodes_that_route_an_address():
 async def test_a_tab_gets_the_progress_until_there_is_a_document(monkeypatch):
     monkeypatch.setattr("vipring.ui.board.HOLD_S", 0)
     board = Board(About(source="lab", namespace="metallb-system"))
-    board.progress(OVERVIEW, "a step")
+    board.set_progress(OVERVIEW, "a step")
     assert (await board.wait_for_news({})).progress == {OVERVIEW: "a step"}
     board.post(OVERVIEW, {}, good_for_s=1)
     assert (await board.wait_for_news({})).progress == {}

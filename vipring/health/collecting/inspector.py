@@ -75,7 +75,7 @@ async def inspect(
         reads["who needs the API servers' address"] = partial(reader.read_api_hosts, servers)
         reads["the API server's certificate"] = reader.read_certificate
         reads["the distribution of Kubernetes"] = reader.read_distribution
-    unchecked = await failures_of(reads)
+    unchecked = await run_reads(reads)
     services = {*(service.key for service in snapshot.services), *reader.seen.ingress_backends}
     return replace(
         reader.seen,
@@ -86,7 +86,7 @@ async def inspect(
     )
 
 
-async def failures_of(
+async def run_reads(
     reads: Reads, wait_s: float = WAIT_S, progress: Callable[[str], None] = lambda _: None
 ) -> dict[str, str]:
     """Run the API reads concurrently, and return the error message of each failed one by name."""

@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from cluster.api.client import ApiClient
-from vipring.health.collecting.inspector import failures_of
+from vipring.health.collecting.inspector import run_reads
 from vipring.health.inspection import Connection, Target
 from vipring.health.snapshot import ServiceFacts, Snapshot
 from vipring.kube.apitypes import ServingPod
@@ -50,7 +50,7 @@ async def with_targets(
 
     reads = {each.key: partial(read_pods, each) for each in services}
     reads |= {namespace: partial(read_policies, namespace) for namespace in map(_namespace, services)}
-    await failures_of({**reads})
+    await run_reads({**reads})
     targets = {
         each.key: target_of(each, pods[each.key], policies.get(_namespace(each)))
         for each in services

@@ -29,7 +29,7 @@ from announcer.relay.probes import ip_packet
 from announcer.relay.resetting.clientprober import ATTEMPTS, WAIT_S
 from announcer.relay.ruleset import clientrules
 from tests.lab.support.relay import relay_with_short_times
-from tests.lab.support.relay.relay_cases import Cases, connections
+from tests.lab.support.relay.relay_cases import Cases, open_connections
 from tests.lab.support.relay.relay_hosts import (
     CLIENTS,
     IP,
@@ -130,13 +130,13 @@ def a_connection_is_listed_until_it_ends():
         lambda each: abort(each.server),
         lambda each: abort(each.client),
     ):
-        opened = connections(net)
+        opened = open_connections(net)
         assert all(each.works(100_000) for each in opened)
         assert (listed(a), listed(b)) == (0, 2)
         for each in opened:
             end(each)
         wait("the end of the connections", lambda: listed(b) == 0)
-    opened = connections(net)
+    opened = open_connections(net)
     for each in opened:
         each.client.shutdown(socket.SHUT_WR)
         assert each.server.recv(1) == b""
@@ -156,10 +156,10 @@ def a_connection_is_listed_until_it_ends():
 def idle_clients_of_a_dead_node_get_a_reset_and_no_other_does():
     net = with_lists(3)
     a, b, c = net.nodes
-    doomed = connections(net)
+    doomed = open_connections(net)
     c.commit(*c.state(b))
     net.move(c)
-    living = connections(net)
+    living = open_connections(net)
     assert listed(b) == 4
     a.nft(DEAF)
     b.commit(*b.state(c))
@@ -201,20 +201,20 @@ def an_unanswered_syn_on_another_node_does_not_keep_a_client_from_its_reset():
 def the_lists_outlive_a_restart_and_go_with_the_last_entry():
     net = with_lists()
     a, b = net.nodes
-    opened = connections(net)
+    opened = open_connections(net)
     for node in net.nodes:
         node.child.stop()
         node.start()
         node.commit(OwnNumber(node.number))
-    opened += connections(net)
+    opened += open_connections(net)
     assert listed(b) == 4, "before the new speakers have a complete state"
     b.commit(*b.state(a), *LISTS, replace=True)
     a.commit(*a.state(b), replace=True)
-    opened += connections(net)
+    opened += open_connections(net)
     assert listed(b) == 4, "the first node sends no notes"
     a.commit(*LISTS)
     b.commit(*b.state(a), replace=True)
-    opened += connections(net)
+    opened += open_connections(net)
     assert not re.findall(f"{clientrules.PREFIX}|{clientrules.ENTRY_CHAIN}", b.nft("list ruleset"))
     assert all(each.works() for each in opened)
     assert not any(isinstance(event, Restored) for node in net.nodes for event in node.events)
@@ -230,7 +230,7 @@ def a_full_list_costs_another_namespace_nothing():
     assert {b.take_event(Available).version for _ in VERSIONS} == set(VERSIONS)
     send_notes(a, b, str(flooded), range(FULL + 1000))
     assert listed(b, LIST + 1) == FULL
-    doomed = connections(net)
+    doomed = open_connections(net)
     a.nft(DEAF)
     b.commit(*b.state(None), *LISTS, *others, replace=True)
     net.move(b)
@@ -242,7 +242,7 @@ def a_full_list_costs_another_namespace_nothing():
 def a_list_keeps_its_clients_when_its_size_changes():
     net = with_lists()
     a, b = net.nodes
-    opened = connections(net)
+    opened = open_connections(net)
     b.commit(ClientListSize(100))
     assert listed(b) == 2
     send_notes(a, b, VIP[4], range(200))
@@ -268,7 +268,7 @@ def vanished_clients_leave_a_full_list_and_living_ones_stay():
     a, b, c = net.nodes
     b.commit(ClientListSize(120))
     old = bring_to_rest([net.connect(version) for version in VERSIONS for _ in range(5)])
-    half_closed = connections(net)
+    half_closed = open_connections(net)
     for each in half_closed:
         each.client.shutdown(socket.SHUT_WR)
     # This client dies with its node, so no refresh may list it.
@@ -300,7 +300,7 @@ def vanished_clients_leave_a_full_list_and_living_ones_stay():
 def probes_end_when_the_node_returns():
     net = with_lists()
     a, b = net.nodes
-    opened = connections(net)
+    opened = open_connections(net)
     counters = (
         f"chain {ip} {{ type filter hook input priority 0; {ip} saddr {VIP[version]} counter; }}"
         for version, ip in IP.items()

@@ -80,25 +80,25 @@ def send_queries(net: Network, version: int, count: int = 1) -> set[Node]:
     found = set()
     for _ in range(count):
         with net.client.socket(version, socket.SOCK_DGRAM) as query:
-            node = net.datagram(query)
+            node = net.send_datagram(query)
             assert node, f"a datagram over IPv{version} is lost"
             assert query.recvfrom(16)[1][:2] == (VIP[version], 80)
             found.add(node)
     return found
 
 
-def proofs(sender: Node, other: Node, kind: Kind = Kind.PROOF) -> list[bool]:
+def send_proofs(sender: Node, other: Node, kind: Kind = Kind.PROOF) -> list[bool]:
     return [sender.probe(other, version, kind) for version in VERSIONS]
 
 
-def connections(net: Network) -> list:
+def open_connections(net: Network) -> list:
     return [net.connect(version) for version in VERSIONS]
 
 
 def move_and_check_survival(net: Network, first: Node, then: Node) -> list[bool]:
     """Whether connections through one node survive the address's move to another."""
     net.move(first)
-    opened = connections(net)
+    opened = open_connections(net)
     net.move(then)
     return [each.works() for each in opened]
 
@@ -190,7 +190,7 @@ def second_chance():
     for node in net.nodes:
         node.sysctl("ipv4/conf/all/rp_filter", 1)
     net.move(a)
-    opened = connections(net)
+    opened = open_connections(net)
     assert all(each.works() for each in opened)
     assert net.total() == Counters()
     for owner in (b, c, a, b):
@@ -211,7 +211,7 @@ def second_choice():
     net.group()
     a.proxy(c)
     a.commit(*avoided(c))
-    for each in connections(net):
+    for each in open_connections(net):
         assert each.node is b
         assert each.works()
     assert a.counters().second_choices == 2
@@ -225,7 +225,7 @@ def second_choice():
     before = net.total().second_choices
     for node in net.nodes:
         node.commit(*avoided(a, b, c))
-    assert all(each.works() for each in connections(net))
+    assert all(each.works() for each in open_connections(net))
     assert net.total().second_choices - before == 2 * 12
 
 
@@ -233,22 +233,22 @@ def second_choice():
 def proof():
     net = Network(2)
     a, b = net.nodes
-    assert proofs(a, b) == NEITHER, "a sender without rules"
+    assert send_proofs(a, b) == NEITHER, "a sender without rules"
     a.commit()
-    assert proofs(a, b, Kind.ECHO) == BOTH
-    assert proofs(a, b) == NEITHER, "a node without rules"
+    assert send_proofs(a, b, Kind.ECHO) == BOTH
+    assert send_proofs(a, b) == NEITHER, "a node without rules"
     b.commit()
-    assert proofs(a, b) == NEITHER, "a node without a complete state"
+    assert send_proofs(a, b) == NEITHER, "a node without a complete state"
     b.commit(*b.state(None), replace=True)
-    assert proofs(a, b) == BOTH
+    assert send_proofs(a, b) == BOTH
     a.nft("""table inet firewall { chain input { type filter hook input priority 0; policy drop;
         ct state established accept; icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept; }; }""")
     b.nft(NO_FORWARDING)
     b.sysctl("ipv4/conf/all/rp_filter", 1)
-    assert proofs(a, b) == BOTH, "input and forward rules do no harm"
+    assert send_proofs(a, b) == BOTH, "input and forward rules do no harm"
     for node in net.nodes:
         node.child.stop()
-    assert proofs(a, b) == BOTH, "the kernels need no speaker"
+    assert send_proofs(a, b) == BOTH, "the kernels need no speaker"
 
 
 @case
@@ -259,17 +259,17 @@ def proof_fails_where_relaying_would():
     # The usual output firewall passes all ICMP, but only tracked TCP.
     a.nft("""table inet firewall { chain output { type filter hook output priority 0; policy drop;
         meta l4proto { icmp, icmpv6 } accept; ct state new,established accept; }; }""")
-    assert proofs(a, b) == NEITHER
-    assert proofs(a, b, Kind.ECHO) == BOTH
+    assert send_proofs(a, b) == NEITHER
+    assert send_proofs(a, b, Kind.ECHO) == BOTH
     a.nft("delete table inet firewall")
-    assert proofs(a, b) == BOTH
+    assert send_proofs(a, b) == BOTH
 
     net.router.nft(f"""table bridge guard {{ chain ports {{ type filter hook prerouting priority 0;
         iifname to1 ip saddr != {{ {a.address[4]}, {VIP[4]} }} drop
         iifname to1 ip6 saddr != {{ {a.address[6]}, {VIP[6]}, fe80::/64 }} drop
     }}; }}""")
-    assert proofs(a, b) == NEITHER
-    assert proofs(a, b, Kind.ECHO) == BOTH
+    assert send_proofs(a, b) == NEITHER
+    assert send_proofs(a, b, Kind.ECHO) == BOTH
     net.router.nft("delete table bridge guard")
 
     # b reaches clients by another interface, as on a management network.
@@ -281,7 +281,7 @@ def proof_fails_where_relaying_would():
 
     b.sysctl("ipv4/ip_forward", 0)
     b.sysctl("ipv6/conf/all/forwarding", 0)
-    assert proofs(a, b) == NEITHER
+    assert send_proofs(a, b) == NEITHER
 
 
 @case
@@ -295,7 +295,7 @@ def proofs_stay_on_the_segment():
         ip6 daddr 100::8 counter accept
         meta l4proto { icmp, icmpv6 } @th,0,8 { 0, 129 } counter accept
     }; }""")
-    assert proofs(a, b) == BOTH
+    assert send_proofs(a, b) == BOTH
     # A proof that comes through a router gets no answer.
     for version, raw_type in ((4, socket.IPPROTO_ICMP), (6, socket.IPPROTO_ICMPV6)):
         foreign = str(probes.FOREIGN[version])
@@ -305,13 +305,13 @@ def proofs_stay_on_the_segment():
             raw.bind((foreign, 0))
             request = probes.requests(Probe(Kind.PROOF, packed(a.address[version]), 1), 1, bytes(8))[-1]
             raw.sendto(request, (VIP[version], 0))
-    assert proofs(a, b) == BOTH
+    assert send_proofs(a, b) == BOTH
     # A node without rules forwards the proof to its sender, which must not answer it.
     b.sysctl("ipv4/conf/all/send_redirects", 0)
     b.sysctl("ipv4/conf/eth0/send_redirects", 0)
     b.child.send(Remove(99))
     b.take_event(Applied, serial=99)
-    assert proofs(a, b) == NEITHER
+    assert send_proofs(a, b) == NEITHER
     assert net.router.nft("list table inet watch").count("packets 0 ") == 3
 
 
@@ -325,7 +325,7 @@ def endpoint_probe():
 
     b.nft("""table inet host { chain input { type filter hook input priority 0; policy drop;
         icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept; }; }""")
-    assert proofs(a, b, Kind.ECHO) == NEITHER
+    assert send_proofs(a, b, Kind.ECHO) == NEITHER
     wait("the Pod", lambda: answers(8080) == BOTH)
     while readable([b.listener], 0):
         b.listener.accept()  # from an answer that came late
@@ -386,7 +386,7 @@ def ttl_guard():
 def dead_nodes_connections_are_reset():
     net = Network()
     _, b, c = net.nodes
-    opened = connections(net)
+    opened = open_connections(net)
     net.group(b, c)
     net.move(b)
     assert [each.works() for each in opened] == NEITHER
@@ -503,7 +503,7 @@ def other_timeouts():
     net.group()
 
     def close() -> None:
-        for each in connections(net):
+        for each in open_connections(net):
             each.client.shutdown(socket.SHUT_WR)
             assert each.server.recv(1) == b""
             each.server.close()
@@ -529,7 +529,7 @@ def other_timeouts():
 def path_mtu():
     net = Network()
     net.group()
-    opened = connections(net)
+    opened = open_connections(net)
     net.move(net.nodes[1])
     net.router.ip(*(f"route add {address(each, CLIENTS, 2)} dev client mtu lock 1300" for each in VERSIONS))
     assert all(each.works(20_000) for each in opened)
@@ -570,7 +570,7 @@ def foreign_macs_are_never_relayed():
         }
     a.commit(*a.state(b), replace=True)
     b.nft(NO_FORWARDING)
-    wait("the bridge", lambda: proofs(a, b, Kind.ECHO) == BOTH)
+    wait("the bridge", lambda: send_proofs(a, b, Kind.ECHO) == BOTH)
     for mac, relayed in (("02:00:00:00:00:02", 0), ("02:00:00:00:00:01", 2)):
         net.router.ip(*(f"neighbour replace {a.address[each]} lladdr {mac} dev br0" for each in VERSIONS))
         for version in VERSIONS:
@@ -599,7 +599,7 @@ def udp_keeps_one_backend():
         a.proxy(c, a, b)
         a.commit(*avoided(c), *dropped(c))
         flow = net.client.socket(version, socket.SOCK_DGRAM)
-        assert [net.datagram(flow) for _ in range(101)] == [None] + [a] * 100
+        assert [net.send_datagram(flow) for _ in range(101)] == [None] + [a] * 100
     assert net.total() == Counters(dropped=2)
 
 
@@ -643,9 +643,9 @@ def conntrack():
     a, b, c = net.nodes
     net.group()
     a.proxy(c)
-    established = connections(net)
+    established = open_connections(net)
     flows = [net.client.socket(version, socket.SOCK_DGRAM) for version in VERSIONS]
-    assert [net.datagram(flow) for flow in flows] == [c, c]
+    assert [net.send_datagram(flow) for flow in flows] == [c, c]
     c.pod.nft("table inet dead { chain input { type filter hook input priority 0; tcp flags syn drop; }; }")
     waiting = [net.dial(version) for version in VERSIONS]
     assert not net.accept(waiting[0], QUIET_S)
@@ -663,7 +663,7 @@ def conntrack():
     assert a.established() == 0
     a.commit(*a.state(b))
     assert delete(c, udp=False) == (2, 0)
-    assert [net.datagram(flow) for flow in flows] == [c, c]
+    assert [net.send_datagram(flow) for flow in flows] == [c, c]
     one_way = net.client.socket(4, socket.SOCK_DGRAM)
     a.proxy(c)
     one_way.sendto(b"?", (VIP[4], 80))
@@ -673,7 +673,7 @@ def conntrack():
     a.child.send(DeleteFlows(packed(c.endpoint[4]), unreplied_udp=True))
     assert a.take_event(FlowsDeleted) == (0, 1)
     assert delete(c, udp=True) == (0, 2)
-    assert [net.datagram(flow) for flow in flows] == [b, b]
+    assert [net.send_datagram(flow) for flow in flows] == [b, b]
     assert all(each.works() for each in established)
     accepted = [net.accept(client) for client in waiting]
     assert [each.node for each in accepted] == [b, b]

@@ -23,9 +23,9 @@ from tests.lab.support.relay.relay_cases import (
     BOTH,
     Cases,
     avoided,
-    connections,
     move_and_check_survival,
-    proofs,
+    open_connections,
+    send_proofs,
 )
 from tests.lab.support.relay.relay_hosts import (
     IP,
@@ -100,12 +100,12 @@ def upgrade_and_rollback_leave_no_gap():
     net = Network(2)
     a, b = net.nodes
     net.group()
-    opened = connections(net)
+    opened = open_connections(net)
     net.move(b)
     load_released_table(b, a, spreading=False)
 
     def relays() -> bool:
-        return [each.works() for each in opened] == proofs(a, b) == BOTH
+        return [each.works() for each in opened] == send_proofs(a, b) == BOTH
 
     for _ in range(2):
         assert relays()
@@ -218,7 +218,7 @@ def avoided_beside(commit: str) -> None:
     a, b, c = net.nodes
     net.group()
     net.move(b)
-    opened = connections(net)
+    opened = open_connections(net)
     net.move(a)
     a.proxy(c)
     a.child.stop()
@@ -226,7 +226,7 @@ def avoided_beside(commit: str) -> None:
 
     def open_more_connections() -> set[Node]:
         assert all_work(opened)
-        opened.extend(connections(net))
+        opened.extend(open_connections(net))
         return nodes_of(opened[-2:])
 
     for _ in range(2):
@@ -269,7 +269,7 @@ def a_note_to_a_release_ends_no_handshake():
         assert a.pod.run("ss", "-Htn", "state", "syn-recv").count("\n") == len(clients)
         for each in clients:
             each.close()
-        opened += connections(net)
+        opened += open_connections(net)
         wait("the end of the first two", lambda: not a.pod.run("ss", "-Htn", "state", "syn-recv"))
         b.nft("reset counter inet seen errors")
     assert all_work(opened)
@@ -294,7 +294,7 @@ def upgrade_and_rollback_keep_the_listed_clients_and_leave_no_unused_chain():
     ]
     run_release(released.V0_6_0, a, *a.state(b), *client_cases.LISTS)
     run_release(released.V0_6_0, b, *b.state(a), *client_cases.LISTS, *unused)
-    opened = connections(net)
+    opened = open_connections(net)
     for size, lists in ((100, client_cases.LISTS), (50, client_cases.LISTS), (50, ())):
         b.start()
         b.commit()
@@ -302,7 +302,7 @@ def upgrade_and_rollback_keep_the_listed_clients_and_leave_no_unused_chain():
         b.commit(*b.state(a), *lists, ClientListSize(size), replace=True)
         assert unused_chains(b) == []
         assert not re.findall(r"expires \d+h", b.nft("list ruleset"))
-        opened += connections(net)
+        opened += open_connections(net)
         assert not lists or client_cases.listed(b) == len(opened), "the release's notes count too"
         b.child.stop()
         run_release(released.V0_6_0, b, *b.state(a), *lists)
@@ -346,7 +346,7 @@ def a_saved_ruleset_loads_without_its_interfaces():
         node.commit(*client_cases.LISTS)
     net.move(b)
     assert all_work([net.connect(version) for version in VERSIONS for _ in range(4)])
-    assert proofs(a, b) == BOTH
+    assert send_proofs(a, b) == BOTH
     assert loads_at_boot(a)
     a.child.stop()
     assert loads_at_boot(a)
@@ -396,7 +396,7 @@ def a_later_mangle_table_comes_after_the_relay():
     net = Network(2)
     b = net.nodes[1]
     net.group()
-    opened = connections(net)
+    opened = open_connections(net)
     net.move(b)
     for ip in IP.values():
         b.nft(f"""table {ip} mangle {{ chain PREROUTING {{

@@ -373,7 +373,7 @@ class Network:
         assert connection, f"no connection over IPv{version}"
         return connection
 
-    def datagram(self, flow: socket.socket) -> Node | None:
+    def send_datagram(self, flow: socket.socket) -> Node | None:
         """Send one datagram to the address. The node whose Pod gets it."""
         flow.sendto(b"?", (VIP[4 if flow.family == socket.AF_INET else 6], 80))
         ready = readable([node.datagrams for node in self.nodes], QUIET_S)

@@ -36,10 +36,10 @@ from tests.lab.support.relay.relay_cases import (
     BOTH,
     NEITHER,
     Cases,
-    connections,
     dropped,
     move_and_check_survival,
-    proofs,
+    open_connections,
+    send_proofs,
 )
 from tests.lab.support.relay.relay_hosts import (
     IP,
@@ -62,20 +62,20 @@ def restart():
     net = Network(2)
     a, b = net.nodes
     net.group()
-    opened = connections(net)
+    opened = open_connections(net)
     net.move(b)
     assert all(each.works() for each in opened)
     b.nft("\n".join(f"flush set {ip} vipring_relay answering" for ip in IP.values()))
     b.child.stop()
     assert b.child.status == 0
-    assert proofs(a, b) == BOTH, "the process renews the rules when it exits"
+    assert send_proofs(a, b) == BOTH, "the process renews the rules when it exits"
     assert all(each.works() for each in opened)
     wait("the clients' delayed ACKs, which are relayed too", lambda: all(each.idle for each in opened))
     b.start()
     b.commit()
     assert b.counters() == Counters()
     assert all(each.works() for each in opened)
-    assert proofs(a, b) == BOTH
+    assert send_proofs(a, b) == BOTH
     b.commit(*b.state(None), replace=True)
     assert [each.works() for each in opened] == NEITHER
 
@@ -114,13 +114,13 @@ def the_rules_stay_for_a_while_without_kube_proxys():
     net = Network(2)
     a, b = net.nodes
     net.group()
-    opened = connections(net)
+    opened = open_connections(net)
     a.nft("".join(f"flush chain {ip} kube-proxy services\n" for ip in IP.values()))
     a.commit()
     assert {a.take_event(Available, proxy_missing=True).version for _ in VERSIONS} == set(VERSIONS)
     a.events.clear()
     net.move(b)
-    assert proofs(b, a) == BOTH
+    assert send_proofs(b, a) == BOTH
     assert all(each.works() for each in opened)
     a.proxy(a)
     assert {a.take_event(Available, proxy_missing=False).version for _ in VERSIONS} == set(VERSIONS)
@@ -195,16 +195,16 @@ def expiry():
                 each.sync(now)
 
     renew(0, answering=0.01)
-    wait("no answer", lambda: proofs(a, b) == NEITHER)
+    wait("no answer", lambda: send_proofs(a, b) == NEITHER)
     assert move_and_check_survival(net, a, b) == BOTH
     renew(table.RENEW_S - 1, answering=60)
-    assert proofs(a, b) == NEITHER
+    assert send_proofs(a, b) == NEITHER
     renew(table.RENEW_S)
-    assert proofs(a, b) == BOTH
+    assert send_proofs(a, b) == BOTH
     renew(2 * table.RENEW_S, live=0.01)
     wait("expiry", lambda: "host" not in b.nft("list set ip6 vipring_relay live"))
     assert move_and_check_survival(net, a, b) == NEITHER
-    assert [each.node for each in connections(net)] == [b, b]
+    assert [each.node for each in open_connections(net)] == [b, b]
 
 
 IPTABLES_MODE = """*filter
@@ -354,19 +354,19 @@ def rules_are_read_after_a_change_and_for_a_renewal():
     with b.entered(), patch.object(nftables, "fingerprint", wraps=nftables.fingerprint) as reads:
         process = Stepped(*b.state(a))
         reads.reset_mock()
-        assert process.check(16) == []
+        assert process.run_checks(16) == []
         assert (process.now, reads.call_count) == (72, 2 * len(VERSIONS))
         assert move_and_check_survival(net, a, b) == BOTH
-        assert [each.relayed > 0 for each in process.check()] == [True]
+        assert [each.relayed > 0 for each in process.run_checks()] == [True]
         b.nft("flush table ip vipring_relay")
-        assert Restored(4) in process.check()
-        process.check()
+        assert Restored(4) in process.run_checks()
+        process.run_checks()
         b.ip("link set eth0 address 02:00:00:00:47:11")
-        process.check()
+        process.run_checks()
         assert "02:00:00:00:47:11" in b.nft("list set ip vipring_relay iif_macs")
         process.obey(InGrace(packed(VIP[4])), Commit(1))
         with patch.object(nftables, "write", wraps=nftables.write) as writes:
-            process.check(3)
+            process.run_checks(3)
         assert [each.args[1] for each in writes.mock_calls] == [4] * 3, "each check renews a grace period"
 
 
@@ -378,8 +378,8 @@ def the_next_check_finds_what_nftables_does_not_count():
         process = Stepped()
 
         def run_checks() -> list:
-            events = process.check()
-            assert process.check(2) == []
+            events = process.run_checks()
+            assert process.run_checks(2) == []
             return [a.as_with_dup(each) for each in events]
 
         legacy = Available(4, "iptables-legacy")

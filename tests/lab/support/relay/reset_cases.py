@@ -23,7 +23,7 @@ from announcer.relay.resetting.resetter import WAITS_S
 from announcer.relay.ruleset import resetrules, synrules
 from reporter.network import Prober
 from reporter.probes import Answer, Probe
-from tests.lab.support.relay.relay_cases import Cases, connections
+from tests.lab.support.relay.relay_cases import Cases, open_connections
 from tests.lab.support.relay.relay_hosts import (
     IP,
     PATIENCE_S,
@@ -176,7 +176,7 @@ def a_pod_under_an_ingress_policy_gets_a_reset():
 @case
 def the_relay_resets_an_idle_client_of_a_load_balancer_and_no_other():
     net, a, b = two_nodes()
-    opened = connections(net)
+    opened = open_connections(net)
     others = [connect_directly(net, a.pod, b, version) for version in VERSIONS]
     silence_and_delete_flows(a, b)
     assert [wait_for_reset(each) for each in opened] == [True, True]
@@ -217,7 +217,7 @@ def clients_behind_a_nat_router_and_a_firewall_get_a_reset():
     net, a, b = two_nodes()
     net.router.nft(NAT_ROUTER)
     net.client.nft(CLIENT_FIREWALL)
-    opened = bring_to_rest([connection for _ in range(20) for connection in connections(net)])
+    opened = bring_to_rest([connection for _ in range(20) for connection in open_connections(net)])
     # The router rejects most first probes itself. Conntrack accepts that reset for a half-closed connection.
     for each in opened[20:]:
         each.client.shutdown(socket.SHUT_WR)
@@ -237,7 +237,7 @@ def a_working_connection_answers_each_syn_ack_and_goes_on():
     net.router.nft(NAT_ROUTER)
     net.client.nft(CLIENT_FIREWALL)
     net.client.sysctl("ipv4/tcp_invalid_ratelimit", 0)
-    opened = bring_to_rest(connections(net))
+    opened = bring_to_rest(open_connections(net))
 
     def probe(*, tracked: bool) -> None:
         for version, each in zip(VERSIONS, opened, strict=True):
@@ -274,7 +274,7 @@ def a_working_connection_answers_each_syn_ack_and_goes_on():
 @case
 def a_client_that_has_closed_its_own_direction_gets_a_reset():
     net, a, b = two_nodes()
-    opened = connections(net)
+    opened = open_connections(net)
     for each in opened:
         each.client.shutdown(socket.SHUT_WR)
         assert each.server.recv(1) == b""
@@ -288,7 +288,7 @@ def the_reset_reaches_a_client_whose_address_has_moved():
     a, b, c = net.nodes
     net.group(a, c)
     a.proxy(b)
-    opened = connections(net)
+    opened = open_connections(net)
     net.move(c)
     b.nft(DEAF)
     a.child.send(ListConnections(1), *orders(b))
@@ -298,14 +298,14 @@ def the_reset_reaches_a_client_whose_address_has_moved():
 @case
 def later_connections_other_ports_and_excepted_clients_stay():
     net, a, b = two_nodes()
-    doomed = connections(net)
-    excepted = connections(net)
+    doomed = open_connections(net)
+    excepted = open_connections(net)
     a.child.send(ListConnections(1), *orders(b, port=8081))
     # Its reset shows that the list is complete.
     ports = tuple(each.client.getsockname()[1] for each in (*excepted, doomed[1]))
     a.child.send(*orders(b, port=8080, except_ports=ports))
     assert wait_for_reset(doomed[0])
-    later = connections(net)
+    later = open_connections(net)
     a.child.send(*orders(b, port=8080, except_ports=ports[:2]))
     assert wait_for_reset(doomed[1])
     assert take_reset_counts(a, 2) == {1: 2}
@@ -319,7 +319,7 @@ def later_connections_other_ports_and_excepted_clients_stay():
 @case
 def a_new_connection_with_the_ports_of_a_listed_one_stays():
     net, a, b = two_nodes()
-    first = connections(net)
+    first = open_connections(net)
     witness = net.connect(4)
     ports = [each.client.getsockname()[1] for each in first]
     a.child.send(ListConnections(1), *orders(b, except_ports=tuple(ports)))
@@ -340,7 +340,7 @@ def a_new_connection_with_the_ports_of_a_listed_one_stays():
 def unreachable_clients() -> tuple[Network, Node, list[Connection]]:
     """Resets are under way for two clients that do not get the keepalive probes."""
     net, a, b = two_nodes()
-    opened = connections(net)
+    opened = open_connections(net)
     net.client.nft(
         "table inet deaf { chain input { type filter hook input priority 0; meta l4proto tcp counter drop; }; }"
     )
@@ -389,7 +389,7 @@ def a_crash_leaves_no_rule_in_effect():
 @case
 def an_unanswered_syn_gets_a_new_choice_and_no_refusal():
     net, a, b = two_nodes()
-    established = connections(net)
+    established = open_connections(net)
     b.pod.nft("table inet dead { chain input { type filter hook input priority 0; tcp flags syn drop; }; }")
     waiting = [net.dial(version, source=host) for version in VERSIONS for host in (a.pod, a)]
     assert not net.accept(waiting[0], QUIET_S)

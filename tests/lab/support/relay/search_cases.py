@@ -33,10 +33,10 @@ from tests.lab.support.relay.relay_cases import (
     Cases,
     avoided,
     close_then_open,
-    connections,
     dropped,
-    proofs,
+    open_connections,
     send_bare_ack,
+    send_proofs,
 )
 from tests.lab.support.relay.relay_hosts import (
     IP,
@@ -97,7 +97,7 @@ def ends_at_the_owner(nodes: int) -> None:
         # The only member of a group has no next hop, and keeps the packet.
         for owner in (group[0], outsider)[:size]:
             net.move(owner)
-            opened = connections(net)
+            opened = open_connections(net)
             lose_entries(owner)
             assert all_work(opened), f"{size} members"
 
@@ -176,7 +176,7 @@ def a_stale_connection_is_reset_although_the_other_nodes_drop_it():
     a, *others = net.nodes
     net.group()
     assign_numbers(net)
-    opened = connections(net)
+    opened = open_connections(net)
     lose_entries(a)
     for each in opened:
         each.server.setsockopt(socket.IPPROTO_TCP, 19, 1)  # TCP_REPAIR, so that it ends in silence
@@ -296,7 +296,7 @@ def send_and_check_reset(connection) -> bool:
 def a_dead_owners_connection_is_reset_if_kube_proxy_picks_its_dead_pod():
     net = Network(2)
     a, b = net.nodes
-    opened = connections(net)
+    opened = open_connections(net)
     a.ip("link set eth0 down")
     b.proxy(a)
     b.commit(*b.state(None), *avoided(a), replace=True)
@@ -313,9 +313,9 @@ def another_services_entries_for_the_same_pod_change_nothing():
     net = Network(2)
     a = net.nodes[0]
     net.group()
-    opened = connections(net)
+    opened = open_connections(net)
     flows = [net.client.socket(version, socket.SOCK_DGRAM) for version in VERSIONS]
-    assert [net.datagram(flow) for flow in flows] == [a, a]
+    assert [net.send_datagram(flow) for flow in flows] == [a, a]
     pods = [packed(a.endpoint[version]) for version in VERSIONS]
 
     def give_up(addresses: list[bytes]) -> FlowsDeleted:
@@ -330,7 +330,7 @@ def another_services_entries_for_the_same_pod_change_nothing():
 
     assert give_up([packed(address(version, SERVICES, 2)) for version in VERSIONS]) == (0, 0)
     assert [each.works() for each in opened] == BOTH
-    assert [each.node for each in connections(net)] == [a, a]
+    assert [each.node for each in open_connections(net)] == [a, a]
     # Only the Pod itself may answer a packet of no connection.
     a.pod.nft("table inet deaf { chain input { type filter hook input priority 0; policy drop; }; }")
     a.commit(*(NextHop(a.eth0, packed(vip), packed(vip), present=False) for vip in VIP.values()))
@@ -387,7 +387,7 @@ def unknown_connections_wait_in_the_grace_period():
     net = Network()
     a, b, c = net.nodes
     net.move(c)
-    opened = connections(net)
+    opened = open_connections(net)
     net.group(a, b)
     assign_numbers(net)
     net.move(a)
@@ -409,7 +409,7 @@ def an_unanswered_entry_on_the_new_owner_does_not_catch_a_connection():
     a, b, c = net.nodes
     for node in net.nodes:
         node.commit(*node.state(None), replace=True)
-    opened = connections(net)
+    opened = open_connections(net)
     # The second node picks the connections up, and leads them to a Pod that is silent.
     b.proxy(c)
     c.pod.nft(DEAF)
@@ -431,7 +431,7 @@ def a_client_that_returns_from_the_same_port_reaches_a_living_pod():
     a, b = net.nodes
     net.group()
     a.proxy(b)
-    opened = connections(net)
+    opened = open_connections(net)
     b.ip("link set eth0 down")
     ports = [each.client.getsockname()[1] for each in opened]
     for each in opened:
@@ -457,12 +457,12 @@ def a_node_that_cannot_pass_packets_on_is_no_neighbour():
     a.nft(f"""table inet firewall {{ chain output {{ type filter hook output priority 0; policy drop;
         ct state established,related accept; icmpv6 type {{ nd-neighbor-solicit, nd-neighbor-advert }} accept;
         ip daddr {b.address[4]} accept; ip6 daddr {b.address[6]} accept; }}; }}""")
-    assert proofs(b, a) == BOTH, "it has not tested its firewall yet"
-    assert proofs(a, b) == NEITHER
-    assert proofs(b, a) == NEITHER
+    assert send_proofs(b, a) == BOTH, "it has not tested its firewall yet"
+    assert send_proofs(a, b) == NEITHER
+    assert send_proofs(b, a) == NEITHER
     a.nft("delete table inet firewall")
-    assert proofs(a, b) == BOTH
-    assert proofs(b, a) == BOTH
+    assert send_proofs(a, b) == BOTH
+    assert send_proofs(b, a) == BOTH
 
 
 if __name__ == "__main__":

@@ -7,7 +7,7 @@ import socket
 
 from announcer.relay.messages import Applied, NextHop, Remove, Segment
 from announcer.relay.probes import Kind
-from tests.lab.support.relay.relay_cases import BOTH, NEITHER, Cases, avoided, proofs
+from tests.lab.support.relay.relay_cases import BOTH, NEITHER, Cases, avoided, send_proofs
 from tests.lab.support.relay.relay_hosts import (
     CLIENTS,
     PREFIX,
@@ -100,7 +100,7 @@ def the_path_proof_fails_under_a_strict_filter():
     b.sysctl("ipv4/conf/all/rp_filter", 0)
     b.sysctl("ipv4/conf/eth0/rp_filter", 1)
     b.nft(_STRICT_IPV6)
-    assert proofs(a, b) == BOTH, "the usual proof comes by the default route"
+    assert send_proofs(a, b) == BOTH, "the usual proof comes by the default route"
     assert path_proofs(a, b) == NEITHER
 
 

@@ -26,7 +26,7 @@ from announcer.relay.probes import Kind, Probe
 from announcer.relay.probesocket import ProbeSocket
 from announcer.relay.ruleset import clientrules
 from chaos.lab import modules
-from tests.lab.support.relay.relay_cases import BOTH, NEITHER, Cases, connections
+from tests.lab.support.relay.relay_cases import BOTH, NEITHER, Cases, open_connections
 from tests.lab.support.relay.relay_hosts import VERSIONS, VIP, Network, packed, wait
 from tests.lab.support.relay.relay_process_cases import IPTABLES_MODE
 from tests.lab.support.relay.stepped import Stepped
@@ -80,7 +80,7 @@ def moved_connections():
     """Connections that began on the first node, and that the second now relays. Its process has ended."""
     net = Network(2)
     net.group()
-    opened = connections(net)
+    opened = open_connections(net)
     net.move(net.nodes[1])
     net.nodes[1].child.stop()
     return *net.nodes, opened
@@ -101,10 +101,10 @@ def moved_connections_outlast_each_shortage():
             process = Stepped(*b.state(a))
             with shortage():
                 process.obey(*LISTS, Commit(1))
-                (began,) = changes(process.check(2))
+                (began,) = changes(process.run_checks(2))
             assert cause in began.cause, began
             assert [each.works() for each in opened] == BOTH, cause
-            assert changes(process.check(2)) == [ShortageChanged(4, "")]
+            assert changes(process.run_checks(2)) == [ShortageChanged(4, "")]
         assert f"jump {clientrules.name(LIST)}" in b.nft("list table ip vipring_relay")
         assert [each.works() for each in opened] == BOTH, cause
 
@@ -134,7 +134,7 @@ def a_lasting_shortage_forks_seldom_and_keeps_timers_and_elements_current():
         with no_pids() as fork:
             process.obey(*LISTS, Commit(1))
             b.nft("flush set ip vipring_relay live\nflush set ip6 vipring_relay live")
-            assert len(changes(process.check(75))) == 1
+            assert len(changes(process.run_checks(75))) == 1
             assert fork.call_count <= 15 * len(VERSIONS), "in five minutes"
         assert [each.works() for each in opened] == BOTH
         with few_descriptors():
@@ -167,10 +167,10 @@ def rules_that_are_gone_are_not_reported_as_working():
         process = Stepped(*a.state(None))
         a.nft("flush table ip vipring_relay")
         with no_pids():
-            assert changes(process.check())[-1] == Unavailable(
+            assert changes(process.run_checks())[-1] == Unavailable(
                 4, Reason.SHORTAGE, "no pid is free for a fork"
             )
-        assert isinstance(changes(process.check())[-1], Available)
+        assert isinstance(changes(process.run_checks())[-1], Available)
 
 
 @case
@@ -184,7 +184,7 @@ def kube_proxy_is_not_missed_for_lack_of_descriptors():
             process = Stepped(*a.state(None))
             assert changes(process.events)[-1].proxy_mode == mode
             with few_descriptors():
-                assert [type(each) for each in changes(process.check(30))] == [ShortageChanged]
+                assert [type(each) for each in changes(process.run_checks(30))] == [ShortageChanged]
         a.ip("link add kube-ipvs0 type bridge" if mode != "ipvs" else "link del kube-ipvs0")
 
 

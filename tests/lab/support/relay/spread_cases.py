@@ -294,7 +294,7 @@ def nodes_that_name_each_other_cause_no_loop():
     flows = [net.client.socket(version, socket.SOCK_DGRAM) for version in VERSIONS]
     for flow in flows:
         before = net.total().spread
-        assert net.datagram(flow)
+        assert net.send_datagram(flow)
         assert net.total().spread - before == ttl.SPREADING.top - ttl.CONNECTION_RELAYING_LARGE.floor
     net.spread(CLUSTER)
     for version in VERSIONS:
@@ -327,7 +327,7 @@ def datagrams_and_their_fragments():
         reached = set()
         for _ in range(40):
             with net.client.socket(version, socket.SOCK_DGRAM) as flow:
-                node = net.datagram(flow)
+                node = net.send_datagram(flow)
                 reached.add(node)
                 assert flow.recvfrom(16)[1][:2] == (VIP[version], 80)
                 if version == 6:  # A header with destination options, which holds only padding.
@@ -339,7 +339,7 @@ def datagrams_and_their_fragments():
         node.ip("link set pod mtu 1400")
     for _ in range(10):
         with net.client.socket(4, socket.SOCK_DGRAM) as flow:
-            node = net.datagram(flow)
+            node = net.send_datagram(flow)
             flow.sendto(bytes(4000), (VIP[4], 80))
             assert len(node.datagrams.recv(5000)) == 4000
 

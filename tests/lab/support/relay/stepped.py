@@ -18,13 +18,13 @@ class Stepped:
         self._channel = Channel(ours, COMMANDS, EVENTS)
         self._shell = shell._Shell(theirs)
         self.obey(ReadCounters(follow=True), *entries, Commit(0, replace=True))
-        self.events = self.check(2)
+        self.events = self.run_checks(2)
 
     def obey(self, *commands) -> None:
         for command in commands:
             self._shell._obey(command)
 
-    def check(self, times: int = 1) -> list:
+    def run_checks(self, times: int = 1) -> list:
         """Go on to the next checks, and return the events."""
         for _ in range(times):
             self.now = self._shell._check_at

@@ -18,7 +18,13 @@ from tests.lab.support.relay import (
     second_network_cases,
     spread_cases,
 )
-from tests.lab.support.relay.relay_cases import BOTH, Cases, connections, move_and_check_survival, proofs
+from tests.lab.support.relay.relay_cases import (
+    BOTH,
+    Cases,
+    move_and_check_survival,
+    open_connections,
+    send_proofs,
+)
 from tests.lab.support.relay.relay_hosts import IP, TEE, VERSIONS, Network, Node, address, packed, wait
 from tests.lab.support.relay.spread_cases import CLUSTER, Spreading
 
@@ -98,7 +104,7 @@ def a_thousand_neighbours():
     net = Network(2)
     a, b = net.nodes
     net.group()
-    opened = connections(net)
+    opened = open_connections(net)
     net.move(b)
     for version in VERSIONS:
         first, vip = (ip_address(address(version, network, 0)) for network in (50, 100))
@@ -124,7 +130,7 @@ def a_proof_from_any_address_is_answered():
         a.ip(f"address add {other} dev eth0 {'nodad' * (version == 6)}")
         a.ip(f"route add {b.address[version]} dev eth0 src {other}")
     # Even with nodad, the kernel finishes setting up an IPv6 address in the background.
-    wait("an answer to both proofs", lambda: proofs(a, b) == BOTH)
+    wait("an answer to both proofs", lambda: send_proofs(a, b) == BOTH)
 
 
 for each in (

@@ -239,7 +239,7 @@ def test_an_address_that_this_node_announced_was_owned_before_until_no_service_u
     changes = [*announce(made).owner_changes]
     for says in (False, True):
         if says:
-            made.announced(VIP)
+            made.record_announced(VIP)
         made.set_slice(piece("web", "node-a", ready=False))
         changes += made.take(2.0).owner_changes
         made.set_slice(piece("web", "node-a"))

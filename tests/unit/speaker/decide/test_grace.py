@@ -52,8 +52,8 @@ class Speaker:
         self.decider.set_members(["n1"], "joined")
         self.decider.set_slice(piece("web", "n1"))
         self.show(shown or web())
-        self.feed._synced("services")
-        self.feed._synced("nodes")
+        self.feed._mark_synced("services")
+        self.feed._mark_synced("nodes")
 
     def apply(self, *objects):
         made = sources(pool())
@@ -63,7 +63,7 @@ class Speaker:
         return self.run_and_read(0)
 
     def show(self, each):
-        self.feed._service(Upserted(each, None))
+        self.feed._apply_service(Upserted(each, None))
 
     def run_and_read(self, seconds):
         """What is announced then."""

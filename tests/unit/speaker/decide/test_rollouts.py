@@ -61,7 +61,7 @@ def test_the_old_pod_no_longer_stands_in_once_kube_proxy_is_ready():
     warmup = EndpointWarmup(2.0, "new")
     held = warmup.apply(ROLLOUT, OLD, 0.0)
     assert warmup.keeps_outgoing(WEB)
-    warmup.answered(WEB, lags=False)
+    warmup.record_answer(WEB, lags=False)
     assert warmup.apply(ROLLOUT, held, 0.5) == ROLLOUT
     assert not warmup.keeps_outgoing(WEB)
 
@@ -71,7 +71,7 @@ def test_kube_proxy_is_not_asked_again_after_it_was_ready():
     both = view(ready("old"), ready("new"))
     held = warmup.apply(both, OLD, 0.0)
     assert warmup.pending_checks() == [WEB]
-    warmup.answered(WEB, lags=False)
+    warmup.record_answer(WEB, lags=False)
     assert warmup.apply(both, held, 0.5) == held
     assert warmup.pending_checks() == []
 
@@ -79,7 +79,7 @@ def test_kube_proxy_is_not_asked_again_after_it_was_ready():
 def test_a_wait_for_kube_proxy_is_stopped_once():
     warmup = EndpointWarmup(2.0, "new")
     warmup.apply(ROLLOUT, OLD, 0.0)
-    warmup.answered(WEB, lags=True)
+    warmup.record_answer(WEB, lags=True)
     assert [warmup.stop_waiting([WEB]) for _ in range(2)] == [[WEB], []]
 
 

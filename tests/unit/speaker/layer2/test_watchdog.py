@@ -25,7 +25,7 @@ def looks(*seen: tuple[int, int]) -> list[bool]:
     """Bytes that wait before and after each message to one that has begun to talk."""
     watchdog = Watchdog()
     found = []
-    watchdog.heard()
+    watchdog.record_heard()
     for before, after in seen:
         found.append(watchdog.count_check(before))
         watchdog.record_sent(after)
@@ -60,4 +60,4 @@ def test_who_has_something_to_say_is_busy_and_does_not_stand_still() -> None:
         assert not watchdog.count_check(10 * step)
         watchdog.record_sent(10 * step + 10)
         if step % 3 == 0:
-            watchdog.heard()
+            watchdog.record_heard()

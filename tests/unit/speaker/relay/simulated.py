@@ -356,7 +356,7 @@ class Cluster:
         core = machine.core
         was_complete = machine.core.complete
         if machine.decider.pending:
-            core.decided(machine.decider.take(self.now), self.now)
+            core.apply_decisions(machine.decider.take(self.now), self.now)
         core.handle_timer(self.now)
         replies = machine.replies
         machine.replies = []

@@ -59,7 +59,7 @@ def fail(network, probes):
 @pytest.mark.parametrize(("ago_s", "misses"), [(1, LOSSY_MISSES), (LOSSY_S, RELAY_PROBE_MISSES)])
 def test_it_takes_more_missed_relay_probes_after_a_recent_loss(ago_s, misses):
     network = fail(lose_one_round(Network().run(1)).run(ago_s), RELAY_PROBES)
-    assert network.until_state(State.ALIVE) == pytest.approx(misses * RELAY_PROBE_RETRY_S)
+    assert network.run_until_state(State.ALIVE) == pytest.approx(misses * RELAY_PROBE_RETRY_S)
 
 
 def test_late_and_reordered_replies_are_no_loss():
@@ -75,14 +75,14 @@ def test_late_and_reordered_replies_are_no_loss():
 def test_a_starting_speaker_waits_for_the_relay_probe_of_a_lossy_neighbour():
     network = lose_one_round(Network(lost=[RELAY_PROBES])).run(2 * RELAY_PROBE_MISSES * RELAY_PROBE_RETRY_S)
     network.lost.clear()
-    network.until(lambda: network.probes.settled)
+    network.run_until(lambda: network.probes.settled)
     assert network.states() == {State.PROVEN}
 
 
 def test_a_member_that_fails_relay_probes_gets_one_grace_period():
     network = fail(Network().run(1), RELAY_PROBES)
-    network.until_state(State.ALIVE)
-    waited_s = network.until(lambda: not network.results.awaited)
+    network.run_until_state(State.ALIVE)
+    waited_s = network.run_until(lambda: not network.results.awaited)
     assert waited_s == pytest.approx(GRACE_S, abs=0.5)
     assert not network.run(STEADY_S).results.awaited
 
@@ -90,8 +90,8 @@ def test_a_member_that_fails_relay_probes_gets_one_grace_period():
 @pytest.mark.parametrize(("state", "seconds"), [(None, LOSSY_S), (DEAD, GRACE_S)])
 def test_a_lossy_node_is_awaited_for_longer_while_it_is_in_the_ring(state, seconds):
     network = lose_one_round(Network().run(1)).cut("n1", state=state)
-    network.until_state(State.SILENT)
-    assert network.until(lambda: not network.results.awaited) == pytest.approx(seconds, abs=1)
+    network.run_until_state(State.SILENT)
+    assert network.run_until(lambda: not network.results.awaited) == pytest.approx(seconds, abs=1)
 
 
 def test_lasting_loss_does_not_keep_a_neighbour_that_cannot_relay():

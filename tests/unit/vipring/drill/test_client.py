@@ -56,7 +56,7 @@ def test_a_request_times_out_but_not_while_the_client_is_held_up():
         silent.bind(("127.0.0.1", 0))
         client = asked_once(DrillPort(silent.getsockname()[1], "UDP", b"hello"))
         sent = client.answers.sent[0]
-        client._held_up(sent + 2, 2)
+        client._record_stall(sent + 2, 2)
         client._give_up(sent + 2.5)
         assert (client.answers.reasons, client.settled) == ({}, sent)
         client._give_up(sent + 3.5)

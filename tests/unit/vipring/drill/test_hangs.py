@@ -175,7 +175,7 @@ async def test_a_drill_outlasts_a_hang_and_reports_its_504(monkeypatch):
         return await watch.recovery(*arguments)
 
     monkeypatch.setattr(run, "recovery", recover_twice)
-    monkeypatch.setattr(run, "_crashed", AsyncMock(return_value=None))
+    monkeypatch.setattr(run, "_crash_speaker", AsyncMock(return_value=None))
     monkeypatch.setattr(run, "_logged", AsyncMock(return_value=(None, None, ())))
     for module in (run, watch):
         monkeypatch.setattr(module, "STEADY_S", 0.5)

@@ -94,7 +94,7 @@ class Layout:
             service=service,
         )
         for host in app.hosts:
-            world.ingress(host, key, self.apps[PROXY].address)
+            world.add_ingress(host, key, self.apps[PROXY].address)
             world.lists["ingresses"][host] = world.lists["ingresses"].pop(key)
 
     def _start_speakers(self, world):

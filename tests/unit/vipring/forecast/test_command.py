@@ -58,7 +58,7 @@ def test_the_first_screen_counts_what_each_death_takes_down(saved):
         "annotations": {"meta.helm.sh/release-name": "edge"},
     }
     for number, node in enumerate(("n1", "n2", "n2", "n3")):
-        world.run(f"a/a{number}", node, pod=CLAIM).ingress(f"a{number}.test", f"a/a{number}")
+        world.run(f"a/a{number}", node, pod=CLAIM).add_ingress(f"a{number}.test", f"a/a{number}")
     assert saved(world).stdout.splitlines()[:15] == [
         "IF THIS NODE DIES  SITES AND SERVICES DOWN FOR OVER 10 S, OF 8",
         "                   TODAY         WITH VIPRING  AND STEP 1",
@@ -97,8 +97,8 @@ def test_the_first_screen_fits_and_names_stay_text(saved, metallb):
     for number in range(30):
         key = f"{'a' * 60}/{'b' * 60}{number}"
         shape = [{}, {"pod": CLAIM}, {"service": STICKY}, {"kind": "StatefulSet"}][number % 4]
-        world.run(key, f"n{number % 12 + 1}", **shape).ingress(f"{'c' * 200}{number}.test", key)
-    world.ingress("z\x1b[2J[red]", "z/absent")
+        world.run(key, f"n{number % 12 + 1}", **shape).add_ingress(f"{'c' * 200}{number}.test", key)
+    world.add_ingress("z\x1b[2J[red]", "z/absent")
     world.unread = {kind: kind * 30 for kind in ("HTTPRoutes", "IngressRoutes", "version")}
     lines = saved(world).stdout.splitlines()
     everything = saved(world, "--all").stdout

@@ -62,7 +62,7 @@ def test_a_row_keeps_todays_step_if_the_outage_with_vipring_is_unknown():
 def test_the_causes_add_up_to_the_count_of_the_worst_node():
     world = World().set_sessions(hold_time_s=9).run(FRONT, "n2", labels=TRAEFIK).run(DIRECT, "n2", pod=CLAIM)
     for name, node in (("a", "n1"), ("b", "n2"), ("c", "n2")):
-        world.run(f"apps/{name}", node, pod=CLAIM).ingress(name, f"apps/{name}")
+        world.run(f"apps/{name}", node, pod=CLAIM).add_ingress(name, f"apps/{name}")
     found = forecast(world.snapshot())
     assert (found.deaths[0].node, found.deaths[0].today.down) == ("n2", 6)
     assert found.causes == [
@@ -76,7 +76,7 @@ def test_the_warning_explains_the_largest_unknown_count_of_the_table():
     flags = ["--entryPoints.web.http.middlewares=shield@file"]
     world = World().run(FRONT, labels=TRAEFIK, pod={"containers": [{"args": flags}]})
     for name, node in (("a", "n1"), ("b", "n1"), ("c", "n3")):
-        world.run(f"apps/{name}", node, pod=CLAIM).ingress(name, f"apps/{name}")
+        world.run(f"apps/{name}", node, pod=CLAIM).add_ingress(name, f"apps/{name}")
     found = forecast(world.snapshot())
     assert {each.node: each.today.unknown for each in found.deaths} == {"n1": 2, "n2": 4, "n3": 3}
     assert found.warnings == [

@@ -154,7 +154,7 @@ def test_floating_next_hops_do_not_help_policy_local():
 )
 def test_a_site_depends_on_its_ingress_controller(published, expected):
     world = World().run(FRONT, "n3", labels=TRAEFIK)
-    world.ingress(SITE, SHOP, published)
+    world.add_ingress(SITE, SHOP, published)
     assert world.told(SITE) == expected
 
 

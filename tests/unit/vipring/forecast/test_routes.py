@@ -128,7 +128,7 @@ def test_an_entry_points_middlewares_count(point, expected):
 )
 def test_an_auth_url_is_followed(url, expected):
     world = annotated({"nginx.ingress.kubernetes.io/auth-url": url})
-    world.run(LOGIN, "n2", service={"clusterIPs": ["198.18.200.1"]}).ingress("login.test", LOGIN)
+    world.run(LOGIN, "n2", service={"clusterIPs": ["198.18.200.1"]}).add_ingress("login.test", LOGIN)
     assert world.row(SITE).today.outage == expected
 
 

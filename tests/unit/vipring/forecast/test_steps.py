@@ -71,7 +71,7 @@ def test_only_a_site_without_sessions_gets_a_second_replica():
     )
     assert World().run(SHOP, "n1", service=STICKY).step(SITE).id == "toleration"
     broker = World().run(DIRECT, "n1")
-    broker.ingress("admin.test", DIRECT)
+    broker.add_ingress("admin.test", DIRECT)
     assert broker.step("admin.test").id == "toleration"
 
 
@@ -97,7 +97,7 @@ def test_a_traefik_with_a_configuration_file_is_warned_of_acme(container, warned
 
 def test_a_route_that_names_a_resolver_reveals_acme_only_for_traefik():
     by_route = World().run(FRONT, "n1", labels=TRAEFIK).run("a/wiki", "n1")
-    by_route.ingress("wiki.test", "a/wiki")
+    by_route.add_ingress("wiki.test", "a/wiki")
     by_route.put("ingressroutes", "shop/route", spec={"tls": {"certResolver": "public"}})
     assert [each.workload for each in forecast(by_route.snapshot()).steps if "ACME" in each.text] == [
         f"Deployment {FRONT}"
@@ -178,7 +178,7 @@ def test_the_timers_are_the_manuals_but_metallb_gets_no_keepalive_time():
 def test_steps_come_once_and_in_the_order_of_their_gain():
     world = World(reporters=()).run("z/wiki", "n1").run("z/blog")
     for name in ("wiki", "blog"):
-        world.ingress(name, f"z/{name}")
+        world.add_ingress(name, f"z/{name}")
     found = forecast(world.snapshot())
     assert [(each.id, each.gain) for each in found.steps] == [
         ("reporter", 6),
@@ -230,7 +230,7 @@ def test_flux_would_undo_helms_command():
 def test_a_managed_object_gets_no_command(marks, where):
     world = World().run(SHOP, "n1").run(DIRECT, "n1")
     for key, nodes, shape in (("a/crowded", ("n1", "n1"), {}), ("a/shared", ALL, {"pod": CLAIM})):
-        world.run(key, *nodes, **shape).ingress(key, key)
+        world.run(key, *nodes, **shape).add_ingress(key, key)
     for each in (*world.lists["deployments"].values(), *world.lists["bgppeers"].values()):
         each["metadata"] |= marks
     steps = forecast(world.snapshot()).steps
@@ -313,7 +313,7 @@ def test_spreading_despite_constraints_makes_matters_worse_with_metallb():
 def test_the_counts_after_a_step_are_those_of_the_changed_cluster(front, service):
     world = World(metallb=True)
     for number, node in enumerate(("n1", "n2", "n2", "n3", "n3")):
-        world.run(f"a/a{number}", node).ingress(f"a{number}.test", f"a/a{number}", world.addresses[front])
+        world.run(f"a/a{number}", node).add_ingress(f"a{number}.test", f"a/a{number}", world.addresses[front])
     world.run(front, "n1", labels=TRAEFIK, service=service)
     before = forecast(world.snapshot())
     world.run(front, labels=TRAEFIK, service=service)

@@ -55,7 +55,7 @@ class World(Applications):
         self.speaker = {"name": "speaker", "env": [{"name": "METALLB_ML_BIND_ADDR"}], **program}
         for key in (ROUTED, DIRECT, SHOP):
             self.run(key)
-        self.run(FRONT, labels=TRAEFIK).ingress(SITE, SHOP, self.addresses[FRONT])
+        self.run(FRONT, labels=TRAEFIK).add_ingress(SITE, SHOP, self.addresses[FRONT])
 
     def run(self, key, *nodes, **more):
         self.add(key, *nodes or self.cluster.nodes, address=self.addresses.get(key, ""), **more)

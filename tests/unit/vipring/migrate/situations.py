@@ -11,7 +11,7 @@ from vipring.migrate import planner
 from vipring.migrate.hook import Chart, prepare
 from vipring.migrate.rendered import Rendered
 from vipring.migrate.steps import Put
-from vipring.migrate.workloads import Workload, converted
+from vipring.migrate.workloads import Workload, convert_and_note
 
 NATIVE = Installation(16, False, "native", "lb")
 FRR = Installation(14, True, "frr", "lb")
@@ -92,7 +92,7 @@ def chart(metallb):
     trees = {}
     for old in (paper.speaker, paper.controller):
         shipped = Workload(SHIPPED[Ref(old.ref.kind, "metallb-system", old.part)])
-        new = converted(old, shipped, IMAGE, [])
+        new = convert_and_note(old, shipped, IMAGE, [])
         trees[old.part] = edited(new.tree, {"metadata labels": {"helm.sh/chart": "vipring-1"}})
     return Chart("lb", "metallb", True, trees["speaker"], {"controller": trees["controller"]})
 

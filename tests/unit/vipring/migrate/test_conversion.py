@@ -6,7 +6,7 @@ from tests.unit.vipring.migrate.installations import Installation
 from tests.unit.vipring.migrate.paper import SHIPPED, Paper
 from vipring.kube.objects import Ref
 from vipring.migrate import values
-from vipring.migrate.workloads import Workload, converted
+from vipring.migrate.workloads import Workload, convert_and_note
 
 
 def speaker(minor=15, mode="native"):
@@ -14,7 +14,7 @@ def speaker(minor=15, mode="native"):
 
 
 def convert(old):
-    return converted(old, Workload(SHIPPED[Ref(old.ref.kind, "metallb-system", old.part)]), None, [])
+    return convert_and_note(old, Workload(SHIPPED[Ref(old.ref.kind, "metallb-system", old.part)]), None, [])
 
 
 def remove_ring(old):

@@ -31,7 +31,7 @@ class OnPaper(shell.Cluster):
     async def _read(self, _lists):
         return deepcopy(installed(FRR))
 
-    async def _checked(self, _cluster, planned_with, *_, **__):
+    async def _plan_and_check(self, _cluster, planned_with, *_, **__):
         return planned_with(())
 
 

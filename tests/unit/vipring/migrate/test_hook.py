@@ -15,7 +15,7 @@ from vipring.migrate import planner, release
 from vipring.migrate.command import findings
 from vipring.migrate.hook import Chart, prepare
 from vipring.migrate.steps import Create, HandOver
-from vipring.migrate.workloads import Workload, converted
+from vipring.migrate.workloads import Workload, convert_and_note
 
 PEER = Ref("BGPPeer", "lb", "router")
 SECRET = Ref("Secret", "lb", "metallb-memberlist")
@@ -31,7 +31,9 @@ def released(minor=16, mode="native", kind=Installation):
 
 def chart_for(paper, *args, crds=True):
     """A chart whose speakers are set up like the running ones, but for these arguments."""
-    new = converted(paper.speaker, Workload(SHIPPED[Ref("DaemonSet", "metallb-system", "speaker")]), None, [])
+    new = convert_and_note(
+        paper.speaker, Workload(SHIPPED[Ref("DaemonSet", "metallb-system", "speaker")]), None, []
+    )
     new.container["args"] += args
     new.tree["metadata"]["labels"] = {"helm.sh/chart": "vipring-0.2.0"}
     return Chart("lb", "metallb", crds, new.tree)

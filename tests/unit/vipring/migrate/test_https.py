@@ -5,7 +5,7 @@ from tests.unit.vipring.migrate.paper import SHIPPED, Paper
 from vipring.daemon.flags import controller_parser, parse_process
 from vipring.daemon.secureflags import SecureOptions
 from vipring.kube.objects import of_kind
-from vipring.migrate.workloads import Workload, converted
+from vipring.migrate.workloads import Workload, convert_and_note
 
 (CONTROLLER,) = map(Workload, of_kind(SHIPPED, "Deployment").values())
 CERTIFICATE = {"name": "metrics-certs", "secret": {"secretName": "mine"}}
@@ -20,8 +20,8 @@ def controller(minor):
 def move(old):
     """The new controller, what its process makes of it, and the notes. Asserts that a second move changes nothing."""
     notes = []
-    new = converted(old, CONTROLLER, None, notes)
-    assert converted(new, CONTROLLER, None, []) == new
+    new = convert_and_note(old, CONTROLLER, None, notes)
+    assert convert_and_note(new, CONTROLLER, None, []) == new
     variables = {name: each.get("value", "") for name, each in new.env.items()}
     return new, parse_process(controller_parser(), new.container["args"][1:], variables), " ".join(notes)
 
@@ -52,6 +52,6 @@ def test_a_custom_port_stays_plain_and_a_note_says_so():
     old.container["args"][0] = "--port=9999"
     old.container["ports"][0]["containerPort"] = 9999
     notes = []
-    new = converted(old, CONTROLLER, None, notes)
+    new = convert_and_note(old, CONTROLLER, None, notes)
     assert (new.port, new.secure_port) == (9999, 0)
     assert "monitors of the port metricshttps lose their targets" in " ".join(notes)

@@ -13,14 +13,14 @@ from vipring.kube.pods import RunningPod
 from vipring.migrate import admission, architectures, checks, quantities, quotas, release, rollouts, values
 from vipring.migrate.hook import Chart, prepare
 from vipring.migrate.metallb import MetalLB
-from vipring.migrate.workloads import Workload, converted
+from vipring.migrate.workloads import Workload, convert_and_note
 
 SPACE = "metallb-system"
 FRR = Ref("DaemonSet", SPACE, "metallb-frr-k8s")
 
 
 def chart_for(paper, *, crds=True):
-    new = converted(paper.speaker, Workload(SHIPPED[Ref("DaemonSet", SPACE, "speaker")]), None, [])
+    new = convert_and_note(paper.speaker, Workload(SHIPPED[Ref("DaemonSet", SPACE, "speaker")]), None, [])
     new.tree["metadata"]["labels"] = {"helm.sh/chart": "vipring-0.9.0"}
     return Chart(SPACE, "metallb", crds, new.tree)
 

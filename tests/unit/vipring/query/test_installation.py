@@ -15,7 +15,7 @@ import yaml
 from typer.testing import CliRunner
 
 from tests.contract.client import CORE, Api
-from tests.contract.namespaces import noted_namespaces
+from tests.contract.namespaces import start_noting_namespaces
 from tests.contract.server import embedded
 from vipring.cli import app
 from vipring.kube.client import Where
@@ -150,7 +150,7 @@ def test_a_command_asks_only_about_the_chosen_namespace(cluster, monkeypatch, co
     for namespace in ("networking", "edge"):
         cluster.add(namespace, pod("s", of_chart("speaker")))
     cluster.add("default", {"metadata": {"name": "nginx"}, "spec": {"ports": [{"port": 80}]}}, "services")
-    asked = noted_namespaces(monkeypatch)
+    asked = start_noting_namespaces(monkeypatch)
     done = cluster.run(command, "-n", "edge")
     assert asked - {"default"} == {"edge"}, done.output
 

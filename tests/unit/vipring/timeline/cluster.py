@@ -124,7 +124,7 @@ class Cluster:
         for name, process in self.up.items():
             if name == owner:
                 process.journal.record_claim(address, "toldTo" if holder else "silence", holder or "", None)
-                process.decider.announced(address)
+                process.decider.record_announced(address)
                 process.journal.record_announcement(address, process.boot + self.now)
             else:
                 process.journal.record_sighting(address, owner, process.boot + self.now)

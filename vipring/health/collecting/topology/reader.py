@@ -12,7 +12,7 @@ from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import CONFIGURING, Resource
 from cluster.objects import ConfigMap, Object
 from reporter import wire
-from vipring.health.collecting.inspector import INGRESSES, Reads, failures_of, read_kube_proxy
+from vipring.health.collecting.inspector import INGRESSES, Reads, read_kube_proxy, run_reads
 from vipring.health.collecting.topology.listed import CILIUM, Listed
 from vipring.health.collecting.topology.summary import topology_of
 from vipring.health.topology import TRAEFIK_KINDS, Topology
@@ -153,9 +153,9 @@ async def read_topology(client: ApiClient, speakers: Sequence[RunningPod]) -> To
         reads["configuration"] = partial(read_configuration, *speakers[0].config_map)
     if any(speaker.runs_metallb for speaker in speakers):
         reads["kube-proxy"] = read_proxy
-    failures = await failures_of(reads)
+    failures = await run_reads(reads)
     # Only Cilium's Pods tell in which namespace its settings are.
     if "kube-proxy" in reads and (namespace := found.programs().get(CILIUM)):
-        failures |= await failures_of({"Cilium's settings": partial(_read_cilium, client, found, namespace)})
+        failures |= await run_reads({"Cilium's settings": partial(_read_cilium, client, found, namespace)})
     found.unread = dict(sorted(failures.items()))
     return topology_of(found)

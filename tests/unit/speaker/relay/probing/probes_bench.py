@@ -115,15 +115,15 @@ class Network:
         self.now = end
         return self
 
-    def until(self, condition):
+    def run_until(self, condition):
         """The seconds that pass until the condition holds."""
         began = self.now
         self._run(began + 400, condition)
         assert condition()
         return round(self.now - began, 6)
 
-    def until_state(self, state, name="n1"):
-        return self.until(lambda: self.states(name) == {state})
+    def run_until_state(self, state, name="n1"):
+        return self.run_until(lambda: self.states(name) == {state})
 
     def record(self, seconds):
         """Forget the probes so far, and run."""

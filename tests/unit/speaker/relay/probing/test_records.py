@@ -17,7 +17,7 @@ def test_a_dead_node_is_released_when_its_grace_period_ends_and_forgotten_when_i
     network = Network().run(1).cut("n1").run(1)
     records = network.probes.records
     assert records.of("n1").state is NodeState.SILENT
-    network.until(lambda: records.of("n1").grace is None)
+    network.run_until(lambda: records.of("n1").grace is None)
     assert records.of("n1").state is NodeState.RELEASED
     network.lost.clear()
     network.report(ALIVE, "n1")
@@ -79,5 +79,5 @@ def test_a_released_node_is_silent_again_when_this_one_regains_the_majority():
     network = Network().run(1).cut("n1").run(2 * GRACE_S)
     network.cut("n2", "n3", "n4").run(2)
     network.lost = {"n1"}
-    network.until(lambda: network.results.majority)
+    network.run_until(lambda: network.results.majority)
     assert network.probes.records.of("n1").state is NodeState.SILENT

@@ -100,7 +100,7 @@ def test_nodes_with_endpoints_and_no_speaker_share_a_bounded_ping_rate():
 
 def test_every_address_of_a_node_without_a_speaker_is_pinged_soon_after_it_gets_endpoints():
     network = Network(links=DUAL, plain=["n1"], lost=[RELAY_PROBES]).run(10 * STEADY_S)
-    network.record(0).until(network.times)
+    network.record(0).run_until(network.times)
     network.probes.set_hosts(frozenset(["n1"]), network.now)
     assert len(network.record(HOST_S).times()) == len(DUAL)
 
@@ -109,7 +109,7 @@ def test_every_address_of_a_node_without_a_speaker_is_pinged_soon_after_it_gets_
 def test_failing_probes_back_off_to_the_steady_interval(lost, least_s):
     network = Network(links=ROUTED if lost == "n1" else (LAN,)).run(100)
     network.lost.add(lost)
-    network.record(0).until(network.times)
+    network.record(0).run_until(network.times)
     found = gaps(network.run(PATIENT_S + GRACE_S + 1).record(10 * STEADY_S).times())
     assert found == sorted(found)
     assert least_s < found[0] < found[-1] == STEADY_S
@@ -126,7 +126,7 @@ def test_the_backoff_of_relay_probes_starts_over(event):
         network.report(ALIVE, "n1")
     else:
         network.cut("n1", state=None).run(30).lost.remove("n1")
-        network.until_state(State.ALIVE)
+        network.run_until_state(State.ALIVE)
     network.record(3.5 * RELAY_PROBE_RETRY_S)
     assert gaps(network.times(RELAY_PROBES))[:5] == [0, RELAY_PROBE_RETRY_S, 0, RELAY_PROBE_RETRY_S, 0]
     assert not network.times("n2")
@@ -149,7 +149,7 @@ def test_only_relay_probes_that_are_missed_in_a_row_remove_a_neighbour():
     ] * 2:
         network.lost = {RELAY_PROBES}
         network.changes = []
-        network.record(0).until(network.times)
+        network.record(0).run_until(network.times)
         network.run((misses - 0.5) * RELAY_PROBE_RETRY_S).lost.clear()
         assert [each.state for each in network.run(1).changes] == states
 
@@ -164,7 +164,7 @@ def test_relay_probes_keep_a_neighbour_whose_firewall_drops_pings():
 
 def test_lost_pings_cause_no_relay_probes_to_a_neighbour_that_fails_them():
     network = Network(lost=[RELAY_PROBES]).run(100)
-    network.record(0).until(network.times)
+    network.record(0).run_until(network.times)
     assert not network.cut("n1", state=None).record(QUICK_S).times(RELAY_PROBES)
 
 
@@ -223,7 +223,7 @@ def with_paths(*lost):
 def test_each_secondary_network_gets_its_own_result(blocked, passing):
     network = with_paths(("n1", CLIENTS[blocked]), ("n2", CLIENTS[blocked]), ("n4", Kind.PROOF))
     assert not network.results.filtering
-    assert network.until(lambda: network.probes.settled) == pytest.approx(
+    assert network.run_until(lambda: network.probes.settled) == pytest.approx(
         pathproofs.MISSES * RELAY_PROBE_RETRY_S
     )
     assert network.results.filtering == {blocked: {"n1", "n2"}}
@@ -237,7 +237,7 @@ def test_only_path_probes_that_are_missed_in_a_row_count():
     network = with_paths(("n1", CLIENTS[THIRD])).run(2 * STEADY_S)
     for misses in [pathproofs.MISSES - 1, pathproofs.MISSES - 1, pathproofs.MISSES]:
         network.lost.add(("n1", CLIENTS[SECOND]))
-        network.record(0).until(network.times)
+        network.record(0).run_until(network.times)
         network.run((misses - 0.5) * RELAY_PROBE_RETRY_S)
         assert SECOND not in network.results.filtering
         if misses < pathproofs.MISSES:
@@ -258,7 +258,7 @@ def test_path_probes_that_are_lost_with_the_relay_probe_do_not_count():
     network.report(LEFT, "n1")
     assert len(network.run(2).record(2 * WATCH_S).times(RELAY_PROBES)) <= len(DUAL)
     network.lost.remove(RELAY_PROBES)
-    network.until_state(State.PROVEN)
+    network.run_until_state(State.PROVEN)
     assert not network.results.filtering
 
 

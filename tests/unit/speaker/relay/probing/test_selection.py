@@ -257,7 +257,7 @@ def test_an_isolated_node_takes_no_majority_from_the_wide_samples_earlier_replie
     network.need_briefly(*network.idle)
     network.run(1).lost.update(network.idle)
     network.cut(*network.sample)
-    assert network.until(lambda: not network.results.majority) == pytest.approx(majority.MISSES * RETRY_S)
+    assert network.run_until(lambda: not network.results.majority) == pytest.approx(majority.MISSES * RETRY_S)
 
 
 def test_nodes_of_the_wide_sample_are_pinged_again_if_they_were_already_probed():

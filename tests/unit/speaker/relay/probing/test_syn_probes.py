@@ -61,10 +61,10 @@ def test_the_interval_for_pods_that_answer(state, count, interval):
 def test_pods_that_fail_are_retried_like_a_node_and_get_their_own_grace_period():
     network = firewalled().run(30)
     network.lost.add(A)
-    network.record(0).until(lambda: network.times(A))
-    assert network.until(lambda: result(network).avoided) == pytest.approx(PATIENT_S)
+    network.record(0).run_until(lambda: network.times(A))
+    assert network.run_until(lambda: result(network).avoided) == pytest.approx(PATIENT_S)
     assert (result(network), result(network, "b")) == (NamespaceResults(N1, N1, N1, N1), NamespaceResults())
-    assert GRACE_S <= network.until(lambda: not result(network).in_grace) <= GRACE_S + SILENT_S
+    assert GRACE_S <= network.run_until(lambda: not result(network).in_grace) <= GRACE_S + SILENT_S
     assert set(gaps(network.times(A))[PATIENT_MISSES:]) == {SILENT_S}
     network.set_endpoints("n1", "b", None)
     found = gaps(network.record(10 * STEADY_S).times(A))
@@ -80,7 +80,7 @@ def test_the_rings_verdict_shortens_the_wait_for_pods(earlier, wait_s):
     network.report(ALIVE, "n1")
     assert network.run(wait_s).states() == {State.ALIVE}
     network.report(DEAD, "n1")
-    assert network.until_state(State.SILENT) == pytest.approx(max(0, QUICK_S - wait_s))
+    assert network.run_until_state(State.SILENT) == pytest.approx(max(0, QUICK_S - wait_s))
 
 
 def test_a_node_is_shown_as_alive_while_a_pod_answers():
@@ -89,7 +89,7 @@ def test_a_node_is_shown_as_alive_while_a_pod_answers():
     assert network.run(QUICK_S).states() == {State.ALIVE}
     assert not any(each.avoided for each in network.run(1).probes.describe())
     network.lost.add(A)
-    network.until_state(State.SILENT)
+    network.run_until_state(State.SILENT)
     assert {each.node for each in network.probes.describe() if each.avoided} == result(network).dead == N1
     assert [each.state for each in network.changes if each.address == address("n1")] == [
         State.ALIVE,
@@ -114,8 +114,10 @@ def test_no_node_is_dead_without_a_majority():
 def test_new_pods_start_afresh_and_get_a_grace_period_if_that_of_the_node_is_over(namespace, after_s):
     network = firewalled(lost=[A, C]).run(after_s)
     network.set_endpoints("n1", namespace, [C])
-    assert network.until(lambda: network.times(C)) <= SILENT_S
-    assert network.until(lambda: result(network, namespace).dead) == pytest.approx(ENDPOINT_MISSES * RETRY_S)
+    assert network.run_until(lambda: network.times(C)) <= SILENT_S
+    assert network.run_until(lambda: result(network, namespace).dead) == pytest.approx(
+        ENDPOINT_MISSES * RETRY_S
+    )
     assert bool(result(network.run(GRACE_S - 1), namespace).in_grace) == (after_s > GRACE_S)
 
 
@@ -132,7 +134,7 @@ def test_pods_are_tried_in_turn_and_untried_ones_first():
     assert syns(network)[:6] == [A, B, C] * 2
     for pods, first in [([A, B, *PODS[3:5]], PODS[3]), ([A, B, C, PODS[3]], C)]:
         network.set_endpoints("n1", "a", pods)
-        network.record(0).until(lambda: syns(network))
+        network.record(0).run_until(lambda: syns(network))
         assert syns(network) == [first]
 
 
@@ -174,7 +176,7 @@ def test_pods_that_answer_again_are_avoided_while_their_node_may_be_booting(end)
 def test_a_few_lost_syns_suggest_no_reboot(namespace, misses, avoided):
     network = firewalled(lost=[C]).run(1)
     network.set_endpoints("n1", namespace, [C])
-    network.until(lambda: len(network.times(C)) == misses)
+    network.run_until(lambda: len(network.times(C)) == misses)
     network.lost.remove(C)
     assert bool(result(network.run(1), namespace).avoided) == avoided
 
@@ -225,9 +227,9 @@ def test_a_stall_extends_the_timeout_of_each_unanswered_syn_once():
 def test_a_grace_period_that_runs_out_in_a_stall_waits_for_another_syn():
     network = firewalled().run(GRACE_S)
     network.lost.add(A)
-    network.until(lambda: result(network).dead)
+    network.run_until(lambda: result(network).dead)
     network.now += 2 * GRACE_S
-    assert network.until(lambda: not result(network).in_grace) == pytest.approx(RETRY_S + SILENT_S)
+    assert network.run_until(lambda: not result(network).in_grace) == pytest.approx(RETRY_S + SILENT_S)
 
 
 def test_syns_end_for_all_nodes_that_are_no_longer_probed():
@@ -241,7 +243,7 @@ def test_syns_end_for_all_nodes_that_are_no_longer_probed():
 def test_syns_that_were_missed_long_before_the_rings_verdict_do_not_count():
     network = firewalled(ALIVE, lost=[A]).run(30)
     network.report(DEAD, "n1")
-    assert network.until(lambda: result(network).dead) == pytest.approx(ENDPOINT_MISSES * RETRY_S)
+    assert network.run_until(lambda: result(network).dead) == pytest.approx(ENDPOINT_MISSES * RETRY_S)
 
 
 def test_a_reply_clears_the_misses_of_the_other_pods():
@@ -254,6 +256,6 @@ def test_pods_die_with_their_node_but_not_of_a_few_lost_syns_after_their_return(
     network = firewalled(lost=[A]).run(QUICK_S + GRACE_S)
     assert (result(network).dead, result(network).in_grace) == (N1, set())
     network.lost.remove(A)
-    network.until(lambda: not result(network).dead)
+    network.run_until(lambda: not result(network).dead)
     network.lost.add(A)
     assert result(network.run(SILENT_S + QUICK_S)) == NamespaceResults(N1)

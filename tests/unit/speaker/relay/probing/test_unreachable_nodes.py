@@ -56,9 +56,9 @@ def test_a_failure_is_found_sooner_if_the_ring_confirms_it(links, earlier, state
         network.run(1.5 * WATCH_S)
     network.cut("n1", state=state)
     assert network.probes.failure_is_imminent == (seconds == QUICK_S and links == DUAL)
-    assert network.until_state(State.SILENT) == pytest.approx(seconds)
+    assert network.run_until_state(State.SILENT) == pytest.approx(seconds)
     assert (bool(network.results.awaited), network.probes.failure_is_imminent) == (awaited, False)
-    assert network.record(0).until(lambda: not network.results.in_grace) == pytest.approx(GRACE_S)
+    assert network.record(0).run_until(lambda: not network.results.in_grace) == pytest.approx(GRACE_S)
     found = [each for each in gaps(network.times()) if each]
     assert (found[0], found[-LAST_MISSES:]) == (SILENT_S, [RETRY_S] * LAST_MISSES)
 
@@ -74,7 +74,7 @@ def test_pings_that_were_missed_before_the_rings_verdict_count():
 def test_a_node_that_has_never_answered_is_avoided_but_not_dead():
     network = Network().cut("n1")
     assert network.results.majority
-    assert network.until(lambda: network.probes.settled) == pytest.approx(PATIENT_S)
+    assert network.run_until(lambda: network.probes.settled) == pytest.approx(PATIENT_S)
     assert (network.results.avoided, network.results.dead, network.results.awaited) == ({"n1"}, set(), set())
 
 
@@ -86,7 +86,7 @@ def test_one_address_that_answers_is_enough(plain):
     assert (results.heard, results.dead) == ({"n1"}, {"n1"} - {*plain})
     assert network.probes.unpinged() == {"n1": address("n1").packed}
     network.lost ^= {"n1", ("n1", Kind.PROOF)}
-    network.until(lambda: not network.probes.unpinged())
+    network.run_until(lambda: not network.probes.unpinged())
     assert (network.results.avoided, network.results.silent) == ({"n1"}, set())
 
 
@@ -98,29 +98,31 @@ def test_the_grace_period_of_a_returning_node(away_s, relays, left_s):
     network = Network(links=DUAL if relays else ROUTED).run(1).cut("n1").run(away_s)
     network.lost.clear()
     network.report(ALIVE, "n1")
-    waited_s = network.until(lambda: not network.results.in_grace)
+    waited_s = network.run_until(lambda: not network.results.in_grace)
     assert left_s <= waited_s <= left_s + SILENT_S
 
 
 def test_a_node_that_fails_again_at_the_end_of_its_grace_period_gets_another():
     network = Network().run(1).cut("n1").run(1)
     network.lost.clear()
-    network.until_state(State.PROVEN)
+    network.run_until_state(State.PROVEN)
     network.run(RETURN_S - QUICK_S).cut("n1")
-    assert network.until(lambda: not network.results.in_grace) > GRACE_S
+    assert network.run_until(lambda: not network.results.in_grace) > GRACE_S
 
 
 def test_a_stall_repeats_the_last_pings():
     network = Network().run(1).cut("n1").run(QUICK_S + GRACE_S - RETRY_S / 2)
     network.now += LAST_PINGS_S
-    assert network.until(lambda: not network.results.in_grace) == pytest.approx((1 + LAST_MISSES) * RETRY_S)
+    assert network.run_until(lambda: not network.results.in_grace) == pytest.approx(
+        (1 + LAST_MISSES) * RETRY_S
+    )
 
 
 @pytest.mark.parametrize("end", ["time", "ring", "relay probe"])
 def test_a_returning_node_is_avoided_while_it_may_be_booting(end):
     network = Network(2, lost=[("n1", Kind.PROOF)]).run(1).cut("n1").run(1)
     network.lost.remove("n1")
-    network.until_state(State.ALIVE)
+    network.run_until_state(State.ALIVE)
     network.report(SUSPECT, "n1")
     network.report(DEAD, "n1")
     assert network.results.avoided == {"n1"}
@@ -168,7 +170,7 @@ def test_an_isolated_node_knows_it_when_it_finds_the_first_node_unreachable():
     network = Network().run(1)
     network.lost.update(network.names)
     network.cut("n1")
-    assert network.until(lambda: not network.results.majority) == pytest.approx(QUICK_S)
+    assert network.run_until(lambda: not network.results.majority) == pytest.approx(QUICK_S)
 
 
 def test_the_failure_of_a_node_without_a_speaker_causes_no_pings_to_others():
@@ -181,7 +183,7 @@ def test_grace_periods_start_over_when_the_majority_returns():
     assert (network.results.in_grace, network.results.awaited) == (set(), {"n2", "n3", "n4"})
     assert set(gaps(network.times(("n2", Kind.ECHO)))) == {SILENT_S}
     network.lost -= {"n3", "n4"}
-    network.until(lambda: network.results.majority)
+    network.run_until(lambda: network.results.majority)
     assert network.results.in_grace == {*names(4)}
     assert network.record(RETRY_S).times() == [network.now]
     network.run(GRACE_S - 2 * RETRY_S)
@@ -244,7 +246,7 @@ def test_deleted_nodes_are_probed_for_a_while_and_then_forgotten():
     network = Network(2).run(1).cut("n1", "n2", state=LEFT).run(1)
     network.probes.set_speakers(["n0"], network.now)
     network.set_nodes(n1=None, n2=None)
-    assert network.until(lambda: len(network.results.avoided) < 2) == DELETED_S
+    assert network.run_until(lambda: len(network.results.avoided) < 2) == DELETED_S
     assert (network.probed, network.probes.next_deadline()) == (set(), None)
     network.report(LEFT, "n3")
     assert not any(map(network.probes.members.missing_from_ring, names(3)))
