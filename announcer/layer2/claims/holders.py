@@ -145,7 +145,9 @@ class Holders:
         holder.answered.clear()
         holder.probed = list(holder.addresses)[: 1 if self._sender.limit.frames_per_s else POLL_ADDRESSES]
         for address in holder.probed:
-            holder.addresses[address] = holder.addresses.pop(address)
+            # Move the address to the end, so that the next poll begins with other addresses.
+            del holder.addresses[address]
+            holder.addresses[address] = None
         for index, neighbour in self._members.find(name):
             for address in holder.probed:
                 if index in self._selection.home(address):
