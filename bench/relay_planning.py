@@ -19,7 +19,8 @@ from typing import Final
 from announcer.relay.probes import Probe
 from announcer.relay.segments import LocalSegment
 from bench import decide, facts
-from bench.limits import Limit, report_limits
+from bench import limits as bench_limits
+from bench.limits import Limit
 from bench.relay_verdict import CLUSTERS, FIRST_NODE, decider_of, member
 from chaos import released
 from gossip.member import MemberState
@@ -48,7 +49,9 @@ class Planning:
         core.set_members([member(name, MemberState.ALIVE) for name in self._names], self._now)
         for version in (4, 6):
             core.set_available(version, True, self._now)
-        core.apply_decisions(decisions, self._now)
+        # 0.2.0 has this method under another name.
+        apply_decisions = core.decided if hasattr(core, "decided") else core.apply_decisions
+        apply_decisions(decisions, self._now)
         self._run(2)
 
     def time_death(self, run: int) -> float:
@@ -131,7 +134,7 @@ def main(argv: list[str] | None = None) -> int:
     found = list(limits(200, 1) if args.quick else limits(5000, 11))
     if args.json:
         facts.write(args.json, measured, {"ratios": {each.what: each.found for each in found}})
-    code = report_limits(found)
+    code = bench_limits.report_limits(found)
     return 0 if args.quick else code
 
 
