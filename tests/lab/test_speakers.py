@@ -17,9 +17,9 @@ import pytest
 from tests.lab.support.processes import CONFIG, Process, Stage, members, set_up_network, vip
 from tests.namespaces import ISOLATED
 
-RSS_SPEAKER_MB = 62.0
-"""60 MB, and 2 MB for the relay."""
-RSS_RESPONDER_MB = 16.0
+SPEAKER_MB = 43.0
+"""The limit of anonymous memory, about 1 MB above that of 0.9.0."""
+RESPONDER_MB = 9.7
 STALL_S = 2.5
 
 
@@ -88,11 +88,11 @@ async def node_assigned(stage: Stage, node: str) -> bool:
 
 async def footprint(stage: Stage, speaker: Process) -> None:
     responder = (await stage.status(2))["responder"]["pid"]
-    mine = speaker.rss_mb()
-    childs = speaker.rss_mb(responder)
-    print(f"RSS at rest: speaker {mine:.1f} MB, responder {childs:.1f} MB")
-    assert mine < RSS_SPEAKER_MB
-    assert childs < RSS_RESPONDER_MB
+    mine = speaker.anonymous_mb()
+    childs = speaker.anonymous_mb(responder)
+    print(f"Anonymous memory at rest: speaker {mine:.1f} MB, responder {childs:.1f} MB")
+    assert mine < SPEAKER_MB
+    assert childs < RESPONDER_MB
 
 
 def only_what_the_manifest_grants(speaker: Process) -> None:

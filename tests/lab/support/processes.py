@@ -61,14 +61,13 @@ class Process:
         """Its log lines of one event."""
         return [line for line in self.lines() if line.get("event") == event]
 
-    def rss_mb(self, pid: int | None = None) -> float:
+    def rss_mb(self) -> float:
         """Resident memory in MB (10^6 bytes)."""
-        status = Path(f"/proc/{pid or self.popen.pid}/status").read_text()
-        return (
-            next(int(line.split()[1]) for line in status.splitlines() if line.startswith("VmRSS"))
-            * 1024
-            / 1e6
-        )
+        return _memory_mb(self.popen.pid, "VmRSS")
+
+    def anonymous_mb(self, pid: int | None = None) -> float:
+        """The resident memory without mapped files, whose share depends on the machine's page cache."""
+        return _memory_mb(pid or self.popen.pid, "RssAnon")
 
     def terminate(self, number: int = signal.SIGTERM) -> int:
         """Send a signal and wait; the exit status."""
@@ -266,3 +265,9 @@ def members(status: Mapping[str, Any]) -> dict[str, str]:
 def vip(status: Mapping[str, Any], address: str) -> dict[str, Any]:
     """One address of a status document; empty if it is not there."""
     return next((found for found in status.get("vips", ()) if found["address"] == address), {})
+
+
+def _memory_mb(pid: int, field: str) -> float:
+    status = Path(f"/proc/{pid}/status").read_text()
+    kibibytes = next(int(line.split()[1]) for line in status.splitlines() if line.startswith(field))
+    return kibibytes * 1024 / 1e6
