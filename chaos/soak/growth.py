@@ -6,7 +6,7 @@ import os
 import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
-from statistics import median
+from statistics import median, mode
 from typing import Final, NamedTuple
 
 import msgspec
@@ -30,6 +30,8 @@ class Usage(msgspec.Struct, frozen=True):
     descriptors: int
     journal_kb: int = 0
     rules: int = 0
+    standby: bool = False
+    """Whether it is a controller that does not hold the Lease, and so watches less."""
 
 
 class Sample(msgspec.Struct, frozen=True):
@@ -73,6 +75,13 @@ async def _journal_bytes(site: Site) -> int:
     return size
 
 
+async def _controller_stands_by(site: Site) -> bool:
+    lease = await site.request("GET", f"/apis/coordination.k8s.io/v1/{SYSTEM}/leases/vipring-controller")
+    leader = lease["spec"].get("holderIdentity", "").partition("_")[0]
+    pods = await site.items(f"/api/v1/{SYSTEM}/pods")
+    return not any(pod["metadata"]["name"] == leader and pod["spec"]["nodeName"] == SPARED for pod in pods)
+
+
 def _usage(pids: Sequence[int]) -> Usage:
     statuses = "".join(Path(f"/proc/{pid}/status").read_text(encoding="utf-8") for pid in pids)
     memory = sum(map(int, re.findall(r"RssAnon:\s+(\d+)", statuses))) * 1024
@@ -89,7 +98,9 @@ async def sample(site: Site, at: float) -> Sample:
         journal_kb=await _journal_bytes(site) // 1000,
         rules=(await rules.read(site, SPARED)).rules,
     )
-    controller = _usage([processes.find(site.lab, SPARED, "controller")])
+    controller = msgspec.structs.replace(
+        _usage([processes.find(site.lab, SPARED, "controller")]), standby=await _controller_stands_by(site)
+    )
     return Sample(at, {"speaker": speaker, "controller": controller}, site.routed)
 
 
@@ -107,12 +118,19 @@ def in_second_half(samples: Sequence[Sample]) -> Iterator[Growth]:
 
     Memory counts by its median, without the journal. Descriptors and rules follow the work of the moment,
     so they have grown only if each of _WINDOW late samples is above each early one.
+    A controller counts only in the role that it had most often, because a leader holds more than a standby.
     """
     # After slow first rounds, BGP may have arrived only in the second half.
     half = [each for each in samples if each.at >= samples[-1].at / 2 and each.routed == samples[-1].routed]
-    window = min(_WINDOW, len(half) // 2)
-    for name in samples[0].programs if window else ():
-        early, late = ([each.programs[name] for each in end] for end in (half[:window], half[-window:]))
+    for name in samples[0].programs if half else ():
+        usages = [taken.programs[name] for taken in half]
+        standby = mode(usage.standby for usage in usages)
+        usages = [usage for usage in usages if usage.standby == standby]
+        window = min(_WINDOW, len(usages) // 2)
+        if not window:
+            continue
+        early = usages[:window]
+        late = usages[-window:]
         before, after = (round(median(e.memory_kb - e.journal_kb for e in end)) for end in (early, late))
         yield Growth(name, "memory without journal, kB", before, after, after - before > MOST_GROWTH_KB)
         if late[-1].journal_kb:

@@ -93,8 +93,20 @@ def grown(usage_at):
         (lambda minute: Usage(1, 40_000 + 5000 * (minute == 90), 40 + minute % 3), []),
         (lambda minute: Usage(1, 40_000, 40 + minute // 60), ["descriptors"]),
         (lambda minute: Usage(1, 40_000, 40, rules=900 + minute % 3 + minute // 10), ["rules"]),
+        (lambda minute: Usage(1, 40_000, 11 if minute < 60 else 24, standby=minute < 60), []),
+        (lambda minute: Usage(1, 40_000, 24 + minute // 80, standby=minute < 60), ["descriptors"]),
     ],
-    ids=["leak", "below the limit", "first half", "journal", "noise", "descriptor", "rules"],
+    ids=[
+        "leak",
+        "below the limit",
+        "first half",
+        "journal",
+        "noise",
+        "descriptor",
+        "rules",
+        "new role",
+        "in one role",
+    ],
 )
 def test_growth(usage_at, expected):
     assert grown(usage_at) == expected
