@@ -125,7 +125,7 @@ class Timed(PendingProbes):
         return sequence
 
     @override
-    def answer(self, sequence: int) -> tuple[str, Way] | None:
+    def take(self, sequence: int) -> tuple[str, Way] | None:
         if sequence in self.unanswered:
             asked, before = self.unanswered.pop(sequence)
             took = time.monotonic() - asked
@@ -133,7 +133,7 @@ class Timed(PendingProbes):
             self.late += took > LATE_S and took - (waited(*self.processes) - before) > LATE_S
             if asked >= self._over:
                 self._caught_up.set()
-        return super().answer(sequence)
+        return super().take(sequence)
 
 
 def start_timing(ring: Ring, name: str, process: int) -> Timed:
