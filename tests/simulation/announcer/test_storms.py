@@ -79,7 +79,7 @@ def loss(history, _index, now):
 
 GAP = Gap(start=EPOCH + 1010, end=EPOCH + 1014, node=None, reason="notRunning")
 BREAKS = {
-    "missing": (Journal, "sighted", lambda *_: None),
+    "missing": (Journal, "record_sighting", lambda *_: None),
     "invented": (Journal, "_time", shifted(Journal._time, -0.05)),
     "wrong former owner": (moves.History, "_follows_unwitnessed", lambda *_: True),
     "wrong time without an owner": (moves, "_silent", shifted(moves._silent, 0.2)),
