@@ -112,7 +112,7 @@ class Crowd:
     def _settle(self) -> None:
         def settled() -> bool:
             before = meters.cpu_s(self._site)
-            time.sleep(1)
+            time.sleep(1)  # the CPU time is measured over this second
             return max((meters.cpu_s(self._site) - before).values()) < _QUIET and self._site.ring_has(
                 self._size
             )
@@ -278,7 +278,7 @@ class Crowd:
 
         def silent() -> bool:
             before = meters.broadcasts()
-            time.sleep(3)
+            time.sleep(3)  # the announcements are counted over this time
             return not (meters.broadcasts() - before)["announcements"]
 
         wait("the end of earlier announcements", silent, 30, every_s=0)
@@ -286,7 +286,7 @@ class Crowd:
         self._register(self._layout.newcomer)
         self._tell("join", self._layout.newcomer)
         self._size += 1
-        time.sleep(5)
+        time.sleep(5)  # the announcements that the join causes are counted meanwhile
         self._settle()
         sent = (meters.broadcasts() - frames)["announcements"]
         return {"announcements": sent, "an_address": sent / (OWNED * len(REAL))}

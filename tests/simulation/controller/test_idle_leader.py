@@ -131,6 +131,7 @@ def test_cancelled_writes_are_logged_and_counted_until_one_succeeds(tmp_path, mo
                 slow_down(slow, take_delay_s)
                 services.create("new")
                 with anyio.fail_after(120):
+                    # The status offers no event to wait for, so it is polled.
                     while (await status(leader)).cancelled_writes != {"default/new": 2}:  # noqa: ASYNC110
                         await anyio.sleep(0.5)
             cancelled = [line["what"] for line in lines if line["event"] == "writeCancelled"]
