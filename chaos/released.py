@@ -39,7 +39,8 @@ V0_7_0: Final = "f25a5dcb"
 V0_8_0: Final = "ec75b38a"
 """The last release whose rules for spreading shift a packet's priority."""
 V0_9_0: Final = "fadd7e16"
-LATEST: Final = V0_9_0
+V0_10_0: Final = "fb2c3656"
+LATEST: Final = V0_10_0
 """This changes with each release, so a recorded figure or a known fault must use a version's own name."""
 VERSIONS: Final = {
     V0_1_0_FIRST_BUILD: "the first build of 0.1.0",
@@ -52,6 +53,7 @@ VERSIONS: Final = {
     V0_7_0: "0.7.0",
     V0_8_0: "0.8.0",
     V0_9_0: "0.9.0",
+    V0_10_0: "0.10.0",
 }
 """The manual's name for each commit."""
 IMAGE: Final = f"vipring/vipring:{V0_1_0_FIRST_BUILD}"

@@ -125,6 +125,7 @@ def test_on_without_resets_it_changes_no_other_object(helm, default):
         released.V0_6_0,
         released.V0_7_0,
         released.V0_8_0,
+        released.V0_9_0,
         released.LATEST,
     ],
 )

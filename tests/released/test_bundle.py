@@ -1,7 +1,6 @@
 """The bundles that releases wrote still open, and say what they said then.
 
-Each lab had two nodes and three Services. A drill had crashed the speaker on n1, and a fourth Service named an
-unknown pool.
+`record_bundle.py` describes the lab in which each was written.
 """
 
 import json
@@ -24,6 +23,7 @@ PHASES = {
     "f25a5dcb": {"lastHeard": -0.474, "suspected": -0.069, "declaredDead": -0.067, "elected": -0.070},
     "ec75b38a": {"lastHeard": -0.471, "suspected": -0.074, "declaredDead": -0.068, "elected": -0.074},
     "fadd7e16": {"lastHeard": -0.468, "suspected": -0.064, "declaredDead": -0.063, "elected": -0.064},
+    "fb2c3656": {"lastHeard": -0.477, "suspected": -0.072, "declaredDead": -0.071, "elected": -0.077},
 }
 """For each release with a bundle, the seconds from the announcement after the crash."""
 

@@ -62,6 +62,7 @@ def printed(commit: str) -> set[str]:
         (released.V0_7_0, {"docs/helm.md", "docs/trouble.md#updatestuck"}),
         (released.V0_8_0, {"docs/helm.md", "docs/trouble.md#longroundtrip"}),
         (released.V0_9_0, {"docs/helm.md", "docs/trouble.md#writesundone"}),
+        (released.V0_10_0, {"docs/helm.md", "docs/trouble.md#writescancelled"}),
     ],
     ids=list(released.VERSIONS),
 )
@@ -75,5 +76,5 @@ def test_vipring_help_finds_every_page_and_section_of_the_last_release() -> None
     docs = released.sources(released.LATEST) / "docs"
     pages = {page.relative_to(docs).as_posix(): page for page in docs.rglob("*.md")}
     sections = [f"{name}#{anchor}" for name, page in pages.items() for anchor in anchors(page)]
-    assert "doctor.md#the-bundle" in sections
+    assert "status.md#the-bundle" in sections
     assert [topic for topic in (*pages, *sections) if not manual.entry(topic)] == []
