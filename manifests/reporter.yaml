@@ -368,7 +368,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: reporter
-        image: registry.invalid/vipring:v0.10.0
+        image: registry.invalid/vipring:v0.11.0
         imagePullPolicy: IfNotPresent
         args: [reporter, --port=7472, --speaker-port=7472]
         env:

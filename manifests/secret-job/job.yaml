@@ -76,7 +76,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: create-secret
-        image: registry.invalid/vipring:v0.10.0
+        image: registry.invalid/vipring:v0.11.0
         imagePullPolicy: IfNotPresent
         args: [create-secret, --namespace=$(POD_NAMESPACE)]
         env:
