@@ -16,7 +16,6 @@ import yaml
 from chaos.errors import ChaosError
 from chaos.family import Family
 from vipring import manifests
-from vipring.manifests import documents as documents  # noqa: PLC0414 - released under this name
 
 NAMESPACE: Final = "metallb-system"
 POOL: Final = Family.IPV4.pool[0]

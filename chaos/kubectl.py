@@ -11,6 +11,7 @@ import msgspec
 from chaos import install
 from chaos.errors import ChaosError
 from chaos.stage import Say, Stage
+from vipring import manifests
 
 
 class Kubectl:
@@ -44,7 +45,7 @@ class Kubectl:
                 self._say(f"  {line}")
         else:
             self._say(f"applying {name} (no kubectl here: by the lab's own client)")
-            await self._stage.lab.apply(install.documents(text))
+            await self._stage.lab.apply(manifests.documents(text))
 
     async def secret(self, key: str) -> None:
         """Create the ring's secret."""

@@ -15,6 +15,7 @@ from chaos.errors import ChaosError
 from chaos.family import Family
 from chaos.lab.tools import run_tool
 from cluster.api.client import ApiClient
+from vipring import manifests
 
 
 class _Owner(msgspec.Struct, frozen=True):
@@ -59,7 +60,7 @@ async def services_of_one(
     services = {f"echo-{number}": each for number, each in enumerate(zip(*networks, strict=True), 1)}
     ready = [{"type": "Ready", "status": "True"}]
     objects: list[object] = [
-        *install.documents(install.pool_config(*family.wide_pool)),
+        *manifests.documents(install.pool_config(*family.wide_pool)),
         *(
             {"apiVersion": "v1", "kind": "Node", "metadata": {"name": node}, "status": {"conditions": ready}}
             for node in nodes

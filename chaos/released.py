@@ -59,15 +59,6 @@ VERSIONS: Final = {
 IMAGE: Final = f"vipring/vipring:{V0_1_0_FIRST_BUILD}"
 """The lab's name for the image of the first build."""
 
-# Earlier releases had these names for the same commits. A new release gets none.
-COMMIT: Final = V0_1_0_FIRST_BUILD
-SECOND: Final = V0_1_0
-THIRD: Final = V0_2_0
-FOURTH: Final = V0_3_0
-FIFTH: Final = V0_4_0
-SIXTH: Final = V0_5_0
-SEVENTH: Final = V0_6_0
-
 _ROOT: Final = Path(chaos.__file__).resolve().parent.parent
 _KEPT: Final = _ROOT / "build" / "released"
 _RELEASED: Final = re.compile(r"image: \S+/vipring:v[\d.]+")

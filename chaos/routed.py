@@ -32,6 +32,7 @@ from chaos.lab.plan import (
     twin,
 )
 from chaos.lab.routers.router import Router
+from vipring import manifests
 
 NEXT_HOPS: Final[Mapping[Family, IPv4Network | IPv6Network]] = {
     Family.IPV4: IPv4Network("198.18.0.200/31"),
@@ -65,7 +66,7 @@ class Routing:
         network, pool = (
             (DATA_NETWORK6, ROUTED_POOL6) if family is Family.IPV6 else (DATA_NETWORK, ROUTED_POOL)
         )
-        (document,) = install.documents(install.bgp_config(peer, ROUTER_ASN, NODE_ASN, str(pool)))
+        (document,) = manifests.documents(install.bgp_config(peer, ROUTER_ASN, NODE_ASN, str(pool)))
         data = msgspec.convert(document["data"], dict[str, str])
         config = yaml.safe_load(data["config"])
         config["peers"][0]["hold-time"] = f"{self.hold_time_s}s"

@@ -32,6 +32,7 @@ from chaos.lab.settings import LabSettings
 from chaos.stage import Stage
 from cluster.errors import ClusterError
 from cluster.objects import Pod
+from vipring import manifests
 
 _READY_WITHIN_S = 60.0
 _WELL_WITHIN_S = 15
@@ -122,7 +123,7 @@ async def _apply_example(lab: Lab) -> str | None:
         _say(f"there is no example Service, because {error}")
         return None
     text = install.manifest("example-nginx.yaml").read_text(encoding="utf-8")
-    await lab.apply(install.as_applied(install.documents(text)))
+    await lab.apply(install.as_applied(manifests.documents(text)))
     stage = Stage(lab)
     await lab.wait(partial(stage.ready_nodes, "nginx"), _READY_WITHIN_S, "a ready nginx")
     address = (await stage.external_ips(["nginx"], _READY_WITHIN_S))["nginx"]
@@ -165,7 +166,7 @@ async def install_vipring(lab: Lab) -> None:
     """The shipped manifests, a fresh secret and the README's resources with the lab's pool. Waits for the speakers."""
     await lab.apply(install.manifest("namespace.yaml"))
     await lab.apply(install.secret(base64.b64encode(secrets.token_bytes(128)).decode()))
-    await lab.apply(install.as_applied(install.documents(install.manifest("crds.yaml").read_text("utf-8"))))
+    await lab.apply(install.as_applied(manifests.documents(install.manifest("crds.yaml").read_text("utf-8"))))
     await lab.apply(install.as_applied(install.resources(install.POOL)))
     await lab.apply(install.manifest("vipring.yaml"))
 

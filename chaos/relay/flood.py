@@ -12,7 +12,6 @@ from typing import NamedTuple
 
 import anyio
 
-from chaos import install
 from chaos.errors import ChaosError
 from chaos.instruments import ackflood, backend
 from chaos.lab.errors import LabError
@@ -21,6 +20,7 @@ from chaos.relay.site import CLUSTER, PORT_SHIFT, WITHIN_S, Site, Variant, runni
 from chaos.scenarios.acts.pods import speakers_rolled
 from chaos.stage import until
 from cluster.errors import ClusterError
+from vipring import manifests
 
 
 class Cost(NamedTuple):
@@ -64,7 +64,7 @@ async def costs(variant: Variant) -> tuple[Cost, Cost]:
     """The cost with the relay, and in the same lab with --relay=off. Raises ChaosError, LabError or ClusterError."""
     async with running_site(variant) as site:
         relayed = await flood(site)
-        await site.lab.apply(install.documents(replace(variant, relay="off").manifest))
+        await site.lab.apply(manifests.documents(replace(variant, relay="off").manifest))
         await speakers_rolled(site.stage)
         await site.settled()
         await _forgotten(site)

@@ -29,6 +29,7 @@ from chaos.scenarios.acts.pods import speakers_rolled
 from chaos.scenarios.maintenance import label
 from chaos.stage import Stage, until
 from cluster.objects import EndpointSlice, Pod
+from vipring import manifests
 
 CLUSTER: Final = "cluster"
 LOCAL: Final = "local"
@@ -289,7 +290,7 @@ class Site:
                 recreate = {"spec": {"strategy": {"type": "Recreate", "rollingUpdate": None}}}
                 await self.lab.api.patch(_CONTROLLER, recreate, msgspec.Raw)
             manifest = released.manifest(released.V0_1_0) if release else self.variant.manifest
-            await self.lab.apply(install.documents(manifest))
+            await self.lab.apply(manifests.documents(manifest))
             await speakers_rolled(self.stage)
             await self.settled()
 
@@ -506,7 +507,7 @@ async def _install(site: Site, install_chart: Callable[[Site], Awaitable[None]] 
             await install_chart(site)
     else:
         await lab.apply(install.manifest("crds.yaml"))
-        await lab.apply([install.secret(install.random_key()), *install.documents(variant.manifest)])
+        await lab.apply([install.secret(install.random_key()), *manifests.documents(variant.manifest)])
         if variant.reporter:
             await lab.apply(install.manifest("reporter.yaml"))
     if way is not None:

@@ -9,11 +9,12 @@ from chaos import install, released
 from chaos.scenarios.acts.pods import speakers_rolled
 from chaos.scenarios.model import ALWAYS, Scenario
 from chaos.stage import Stage
+from vipring import manifests
 
 
 async def _use(stage: Stage, manifest: str) -> None:
     """Apply the manifest, and wait until all speakers are up to date and ready."""
-    await stage.lab.apply(install.documents(manifest))
+    await stage.lab.apply(manifests.documents(manifest))
     await speakers_rolled(stage)
 
 

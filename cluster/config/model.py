@@ -12,9 +12,7 @@ from typing import ClassVar, Literal, TypeAlias
 from cluster.address import Address, Network
 from cluster.config.labelindex import SelectorIndex
 from cluster.config.lookup import Bound, Lookup, bounds, place
-from cluster.config.selectors import LabelRequirement as LabelRequirement  # noqa: PLC0414 - part of the model
-from cluster.config.selectors import NodeSelector as NodeSelector  # noqa: PLC0414 - part of the model
-from cluster.config.selectors import Selector as Selector  # noqa: PLC0414 - part of the model
+from cluster.config.selectors import NodeSelector, Selector
 
 PoolProtocol: TypeAlias = Literal["layer2", "bgp"]
 Source: TypeAlias = Literal["configmap", "resources"]

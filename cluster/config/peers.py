@@ -9,10 +9,11 @@ import dataclasses
 from collections.abc import Mapping
 from ipaddress import IPv4Address
 
-from cluster.config.model import BfdProfile, LabelRequirement, NodeSelector, Peer
+from cluster.config.model import BfdProfile, Peer
 from cluster.config.passwords import key_of, password_warning
 from cluster.config.prefixes import PEER_ADDRESS, is_on_link, parse_address, parse_peer_address
 from cluster.config.schema import RawExpression, RawPeer, RawSelector
+from cluster.config.selectors import LabelRequirement, NodeSelector
 from cluster.config.values import bounded, duration, is_label_name, is_label_value
 from cluster.errors import ConfigError
 from cluster.text import unseen

@@ -7,7 +7,8 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 
 from cluster.address import Address
-from cluster.config.model import NodeSelector, Peer
+from cluster.config.model import Peer
+from cluster.config.selectors import NodeSelector
 from speaker.bgp.names import place_of
 
 

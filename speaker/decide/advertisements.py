@@ -15,9 +15,9 @@ from cluster.config.model import (
     Layer2Advertisement,
     Peer,
     Pool,
-    Selector,
     selected,
 )
+from cluster.config.selectors import Selector
 from cluster.limits import Limit
 from cluster.objects import Node, Service
 from election.model import Reason, Scope, ServiceView

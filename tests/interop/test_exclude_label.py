@@ -14,6 +14,7 @@ from speaker.decide.views import EXCLUDE_LABEL
 from tests.interop.metallb_images import MANIFEST, images
 from tests.lab.support.bgp_cluster import nginx
 from tests.lab.support.services import SETTINGS, SOON_S, service
+from vipring import manifests
 
 pytestmark = [pytest.mark.interop, pytest.mark.timeout(300)]
 
@@ -33,7 +34,7 @@ async def test_the_label_counts_beyond_metallbs_last_speaker():
             install.manifest("namespace.yaml"),
             install.secret(secrets.token_hex(16)),
             install.pool_config(),
-            [each for each in install.documents(ours) if each["kind"] != "DaemonSet"],
+            [each for each in manifests.documents(ours) if each["kind"] != "DaemonSet"],
             MANIFEST.read_text().replace("VERSION", "v0.14.9"),
             [nginx("web", "server { listen 80; }"), service("web", 80, type="LoadBalancer")],
         ):

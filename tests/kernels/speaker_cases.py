@@ -19,6 +19,7 @@ from chaos.stage import Stage
 from cluster.errors import ClusterError
 from tests.lab.support.relay.relay_cases import Cases
 from tests.lab.support.relay.relay_hosts import TEE
+from vipring import manifests
 
 CASES = Cases()
 CONNECTIONS = 100
@@ -32,14 +33,14 @@ async def until(what: str, condition):
 
 async def install_with_service(stage: Stage) -> str:
     """Returns the Service's address."""
-    objects = list(install.documents(install.vipring(["--fast-lane-pace=1s"])))
+    objects = list(manifests.documents(install.vipring(["--fast-lane-pace=1s"])))
     for each in objects:
         if each["kind"] == "Deployment":
             each["spec"]["replicas"] = 1
     *pods, service = install.echo_objects(stage.nodes, {"echo": ()})
     service["spec"]["ports"][0]["protocol"] = "TCP"
     await stage.lab.apply(install.manifest("namespace.yaml"))
-    await stage.lab.apply([install.secret(install.random_key()), *install.documents(install.pool_config())])
+    await stage.lab.apply([install.secret(install.random_key()), *manifests.documents(install.pool_config())])
     await stage.lab.apply([*objects, *pods, service])
 
     async def proven() -> bool:

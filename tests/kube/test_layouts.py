@@ -11,6 +11,7 @@ from chaos.relay.play import broken_promises, describe, play
 from chaos.relay.site import CLUSTER, WITHIN_S, Variant, running_site
 from chaos.stage import until
 from tests.lab.support.doctor_faults import altered_speaker
+from vipring import manifests
 
 VARIANTS = (
     Variant(nodes=3, layout="spare-port"),
@@ -45,7 +46,7 @@ async def test_no_move_breaks_a_connection_and_no_fault_costs_over_two_seconds(v
 @pytest.mark.slow(seconds=90)
 @pytest.mark.timeout(600)
 async def test_the_latest_release_agrees_on_the_node_that_takes_over():
-    (today,) = (each for each in install.documents(install.vipring([])) if each["kind"] == "DaemonSet")
+    (today,) = (each for each in manifests.documents(install.vipring([])) if each["kind"] == "DaemonSet")
     image = today["spec"]["template"]["spec"]["containers"][0]["image"]
     async with (
         running_site(Variant(nodes=3, second_network="unaddressed", speakers="latest")) as site,

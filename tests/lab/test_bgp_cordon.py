@@ -8,6 +8,7 @@ from chaos.scenarios.acts.pods import speakers_rolled
 from chaos.stage import Stage
 from tests.lab.support.bgp_cluster import address, announced_by, bgp_cluster, fetch, nginx
 from tests.lab.support.services import SOON_S, service
+from vipring import manifests
 
 REJECT_BGP = (
     "table inet cut { chain out { type filter hook output priority 0; "
@@ -27,7 +28,7 @@ async def test_a_cordoned_node_serves_only_when_no_other_does():
         await announced_by(lab, vip, *lab.nodes)
 
         await stage.cordon(first, True)
-        await lab.apply(install.documents(install.vipring(["--cordon-is-maintenance"])))
+        await lab.apply(manifests.documents(install.vipring(["--cordon-is-maintenance"])))
         await speakers_rolled(stage)
         await announced_by(lab, vip, *others)
 

@@ -10,6 +10,7 @@ from chaos.lab.network.switch import SWITCH
 from chaos.stage import Stage, until
 from tests.lab.support.services import SETTINGS
 from tests.lab.support.statuscommand import faults
+from vipring import manifests
 
 CUT = """table bridge isolation { chain cut {
     type filter hook forward priority -200
@@ -44,7 +45,7 @@ async def test_the_larger_side_wins_the_client_back_and_status_names_the_node():
         await lab.apply(install.manifest("namespace.yaml"))
         await lab.apply(install.pool_config(*stage.family.wide_pool))
         await lab.apply([install.secret(install.random_key()), install.echo_service("web", address)])
-        await lab.apply([*map(install.echo_pod, lab.nodes), *install.documents(install.vipring())])
+        await lab.apply([*map(install.echo_pod, lab.nodes), *manifests.documents(install.vipring())])
         await stage.ring_is(lab.nodes, 120)
         await announced_by("n1")
         # An entry that is not used follows the gratuitous announcements alone.

@@ -8,6 +8,7 @@ from chaos import install
 from chaos.family import Family
 from chaos.lab.lab import Lab
 from chaos.stage import Stage
+from vipring import manifests
 
 V4, V6 = "198.18.1.1", "2001:2:0:1::1:1"
 COUNT = f"""
@@ -29,8 +30,8 @@ async def test_announcements_go_on_and_only_metrics_are_off():
         stage = Stage(lab)
         manifest = install.vipring(["--gratuitous-arp-interval=1"]).replace("--port=7472", "--port=0")
         await lab.apply(install.manifest("namespace.yaml"))
-        await lab.apply([install.secret(install.random_key()), *install.documents(manifest)])
-        await lab.apply(install.documents(install.pool_config(f"{V4}/32", f"{V6}/128")))
+        await lab.apply([install.secret(install.random_key()), *manifests.documents(manifest)])
+        await lab.apply(manifests.documents(install.pool_config(f"{V4}/32", f"{V6}/128")))
         await stage.ring_is(stage.nodes, 90)
         await lab.apply(install.echo_objects(stage.nodes, {"echo": ()}, Family.DUAL))
 

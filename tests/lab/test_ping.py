@@ -7,6 +7,7 @@ from chaos.lab.lab import Lab
 from chaos.stage import Stage, until
 from tests.lab.support.responder import pinged_hosts
 from tests.lab.support.responder.responder_runs import play
+from vipring import manifests
 
 ALL = {"received": 3, "duplicates": 0, "status": 0}
 FAMILIES = ["", "6"]
@@ -75,9 +76,9 @@ async def test_an_address_of_a_cluster_answers_once_the_annotation_asks_for_it()
     async with Lab(3) as lab:
         stage = Stage(lab)
         await lab.apply(install.manifest("namespace.yaml"))
-        await lab.apply(install.documents(install.vipring()))
+        await lab.apply(manifests.documents(install.vipring()))
         await lab.apply([install.secret(install.random_key())])
-        await lab.apply(install.documents(install.pool_config()))
+        await lab.apply(manifests.documents(install.pool_config()))
         await lab.apply(install.echo_objects(stage.nodes, {"echo-1": ()}))
         await stage.ring_is(stage.nodes, 90)
         vip = (await stage.external_ips(["echo-1"], 60))["echo-1"]

@@ -13,6 +13,7 @@ from chaos.lab.lab import Lab
 from chaos.lab.settings import LabSettings
 from chaos.stage import STATUS_PORT, Stage, until
 from election.order import digest
+from vipring import manifests
 
 POOLS = ("198.18.1.0/24", "198.19.0.128/27")
 """On the nodes' data network, and on the one that the ring runs on."""
@@ -58,7 +59,7 @@ async def all_announced(stage: Stage, *, but: str = "") -> None:
 async def test_a_segment_that_is_dead_for_all_takes_no_address_of_another_with_it() -> None:
     async with Lab(3, settings=LabSettings(internal_network="mgmt", ipv6=False)) as lab:
         stage = Stage(lab)
-        await install_and_wait(stage, install.documents(install.vipring()))
+        await install_and_wait(stage, manifests.documents(install.vipring()))
 
         async def left_alone() -> bool:
             seen = (await vips(stage))[DATA].values()
@@ -84,12 +85,12 @@ async def test_beside_a_speaker_of_the_release_every_address_has_one_owner() -> 
     settings = LabSettings(internal_network="mgmt", ipv6=False, images=released.images())
     async with Lab(3, settings=settings) as lab:
         stage = Stage(lab)
-        old = [one for one in install.documents(released.manifest()) if one["kind"] == "DaemonSet"]
+        old = [one for one in manifests.documents(released.manifest()) if one["kind"] == "DaemonSet"]
         for node in stage.nodes:
             which = {"metadata": {"labels": {"release": "old" if node == "n3" else "new"}}}
             await lab.api.patch(f"/api/v1/nodes/{node}", which, msgspec.Raw)
         await install_and_wait(
-            stage, [*map(restrict, install.documents(install.vipring())), restrict(*old, on="old")]
+            stage, [*map(restrict, manifests.documents(install.vipring())), restrict(*old, on="old")]
         )
         await lab.disconnect("n1")
         await all_announced(stage, but="n1")
@@ -115,7 +116,7 @@ async def install_and_wait(stage: Stage, manifest: list[dict[str, Any]]) -> None
     await lab.apply(install.manifest("namespace.yaml"))
     await lab.apply(manifest)
     await lab.apply([install.secret(install.random_key())])
-    await lab.apply(install.documents(install.pool_config(*POOLS)))
+    await lab.apply(manifests.documents(install.pool_config(*POOLS)))
     await lab.apply(install.echo_objects(stage.nodes, {"data": (DATA,), "mgmt": (MGMT,)}))
     await stage.ring_is(stage.nodes, 90)
     await all_announced(stage)

@@ -23,6 +23,7 @@ from chaos.scenarios.acts.pods import renew_speaker
 from chaos.scenarios.maintenance import label
 from chaos.stage import Stage, until
 from tests.timeline_judge import Frame, Judge, Truth
+from vipring import manifests
 
 pytestmark = pytest.mark.alone
 
@@ -89,9 +90,9 @@ async def test_no_move_is_missing_or_invented():
             lab.switch_exec, lab.run_dir / "frames.jsonl", [install.POOL], interface=SEGMENT
         )
         await lab.apply(install.manifest("namespace.yaml"))
-        await lab.apply(install.documents(install.vipring()))
+        await lab.apply(manifests.documents(install.vipring()))
         await lab.apply([install.secret(install.random_key())])
-        await lab.apply(install.documents(install.pool_config()))
+        await lab.apply(manifests.documents(install.pool_config()))
         await stage.ring_is(stage.nodes, 90)
         await lab.apply(install.echo_objects(stage.nodes, dict.fromkeys(SERVICES, ())))
         owners = await settled(stage)

@@ -4,7 +4,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from cluster.config.labelindex import LabelIndex, SelectorIndex
-from cluster.config.model import LabelRequirement, Selector, selected
+from cluster.config.model import selected
+from cluster.config.selectors import LabelRequirement, Selector
 
 KEYS = st.sampled_from("abc")
 VALUES = st.sampled_from(["", "x", "y"])

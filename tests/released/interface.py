@@ -1,6 +1,7 @@
 """The released interface as one document: made from this checkout, compared with the file, and added to it."""
 
 import json
+import re
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -34,12 +35,33 @@ def offered() -> Interface:
 
 
 def released() -> Interface:
-    """What the file holds."""
-    return json.loads(FILE.read_text(encoding="utf-8"))
+    """What the file holds, and the changelog does not list as removed."""
+    changelog = (source.ROOT / "CHANGELOG.md").read_text(encoding="utf-8")
+    return promised(json.loads(FILE.read_text(encoding="utf-8")), changelog)
 
 
 def write(interface: Interface) -> None:
     FILE.write_text(json.dumps(interface, indent=1, sort_keys=True) + "\n", encoding="utf-8")
+
+
+def promised(interface: Interface, changelog: str) -> Interface:
+    """The interface without what the changelog lists in the first column of a table under "Removed".
+
+    Only finding ids, log events and methods can go that way. A method is named as in `Ring.join`.
+    """
+    sections = re.findall(r"^### Removed\n(.*?)(?=^#|\Z)", changelog, re.MULTILINE | re.DOTALL)
+    cells = re.findall(r"^\| ([^|]+) \|", "".join(sections), re.MULTILINE)
+    removed = set(re.findall(r"`([\w.]+)`", " ".join(cells)))
+    names = {
+        name: {
+            part: parameters
+            for part, parameters in shape.items()
+            if name.partition(":")[2] + part.removesuffix("()") not in removed or part == "()"
+        }
+        for name, shape in interface["names"].items()
+    }
+    lists = {part: sorted(set(interface[part]) - removed) for part in ("finding ids", "log events")}
+    return {**interface, **lists, "names": names}
 
 
 def gone(old: Interface, new: Interface) -> list[str]:

@@ -12,6 +12,7 @@ from chaos import install
 from chaos.lab.lab import Lab
 from chaos.lab.settings import LabSettings
 from chaos.stage import Stage, until
+from vipring import manifests
 
 SERVICES = {"echo-1": "198.18.1.0", "echo-2": "198.18.1.1", "echo-3": "198.18.1.2"}
 
@@ -36,8 +37,8 @@ async def record(file: Path) -> None:
     async with Lab(2, settings=LabSettings(relay=True)) as lab:
         stage = Stage(lab)
         await lab.apply(install.manifest("namespace.yaml"))
-        await lab.apply([*install.documents(install.vipring()), install.secret(install.random_key())])
-        await lab.apply(install.documents(install.pool_config()))
+        await lab.apply([*manifests.documents(install.vipring()), install.secret(install.random_key())])
+        await lab.apply(manifests.documents(install.pool_config()))
         await lab.apply([install.echo_pod(node) for node in stage.nodes])
         await stage.ring_is(stage.nodes, 90)
         await lab.apply([service(name, address) for name, address in SERVICES.items()])

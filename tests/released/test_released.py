@@ -4,11 +4,11 @@ import copy
 
 import pytest
 
-from tests.released.interface import gone, grown, offered, released
+from tests.released.interface import gone, grown, offered, promised, released
 
 WAY_OUT = """
-These were released, and users' programs, dashboards and habits rest on them. Keep them working: an alias, a parameter
-with a default, a field beside the new one. What is new becomes part of the release with `python -m tests.released`.
+These were released, and users' programs, dashboards and habits rest on them, so keep them working.
+A finding or log event that can no longer occur, or a Python method, may go with a row under "Removed" in the changelog.
 """
 
 
@@ -36,8 +36,8 @@ def test_each_kind_of_loss_is_seen_and_the_file_only_grows(new):
     more["metrics"].append("vipring_none")
     more["objects"].append("Secret none")
     more["routes"].append("/none")
-    more["names"]["gossip.keyring:none"] = {}
-    more["names"]["gossip.keyring:derive_key"]["()"].append("none=")
+    more["names"]["gossip.wire.keyring:none"] = {}
+    more["names"]["gossip.wire.keyring:derive_key"]["()"].append("none=")
     found = [line for line in gone(more, new) if line not in gone(old, new)]
     assert found == [
         "metrics: vipring_none",
@@ -51,8 +51,8 @@ def test_each_kind_of_loss_is_seen_and_the_file_only_grows(new):
         "command: vipring none",
         "JSON of /status: node was integer, is string",
         "JSON of /status: none",
-        "name: gossip.keyring.derive_key(): takes no none",
-        "name: gossip.keyring.none cannot be imported",
+        "name: gossip.wire.keyring.derive_key(): takes no none",
+        "name: gossip.wire.keyring.none cannot be imported",
     ]
     assert sorted(gone(grown(more, new), new)) == sorted(gone(more, new)), "what is gone stays in the file"
 
@@ -92,6 +92,23 @@ def test_the_file_holds_each_document_and_a_lost_field_is_seen(new, document, fi
     less = copy.deepcopy(new)
     del less["json"][document][field]
     assert f"JSON of {document}: {field}" in gone(released(), less)
+
+
+def test_only_the_first_column_under_removed_ends_a_promise():
+    changelog = """## 9.0.0
+
+| `announced` | is no row under the heading |
+
+### Removed
+
+| What | Use instead |
+|---|---|
+| `Ring.join`, `Ring`, `NodeDown`, `memberDead`, `/journal` | `memberLeft` |
+"""
+    old = released()
+    assert gone(old, promised(old, changelog)) == ["finding ids: NodeDown", "log events: memberDead"]
+    kept = promised(old, changelog)["names"]["gossip.shell:Ring"]
+    assert old["names"]["gossip.shell:Ring"].keys() - kept.keys() == {".join()"}
 
 
 def test_a_log_event_that_is_renamed_is_gone_though_its_word_stands_elsewhere(new):

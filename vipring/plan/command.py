@@ -27,9 +27,10 @@ from vipring.health.snapshot import Snapshot
 from vipring.health.subjects import about_configuration
 from vipring.kube.client import SourceError, Where
 from vipring.kube.installation import locate
+from vipring.manifests import NAMESPACE
 from vipring.plan import render
 from vipring.plan.clusterobjects import cluster_document, has_crds
-from vipring.plan.configmap import CONFIG_NAME, NAMESPACE, chosen_config
+from vipring.plan.configmap import CONFIG_NAME, chosen_config
 from vipring.plan.convert import converted
 from vipring.plan.installation import installed
 from vipring.plan.objectfiles import load, text_of

@@ -20,7 +20,7 @@ from cluster.objects import ConfigMap
 from cluster.services.families import versions_of
 from cluster.text import few, shown
 from controller.service import current_addresses, is_ours, status_addresses
-from vipring.manifests import NAMESPACE as NAMESPACE  # noqa: PLC0414 - other modules take it from here
+from vipring.manifests import NAMESPACE
 from vipring.plan.objectfiles import Objects, Place
 
 CONFIG_NAME: Final = "config"

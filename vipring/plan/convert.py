@@ -9,10 +9,11 @@ import msgspec
 
 from cluster.annotations import SPREAD
 from cluster.config import nexthops, ping
-from cluster.config.model import BfdProfile, BgpAdvertisement, Config, Peer, Pool, Selector
+from cluster.config.model import BfdProfile, BgpAdvertisement, Config, Peer, Pool
 from cluster.config.resources import kinds, specs
 from cluster.config.resources.fields import Expression, LabelSelector, Part
 from cluster.config.resources.whole import read_resources
+from cluster.config.selectors import Selector
 from cluster.config.values import community_text
 from cluster.errors import ConfigError
 from cluster.text import few, quoted

@@ -10,7 +10,8 @@ from typing import Final, TypeVar
 from rich.console import Console
 
 from vipring import tables
-from vipring.health.overview import AddressRow, Overview, PeerRow, SpeakerRow
+from vipring.health.checks.addresses import AddressRow
+from vipring.health.overview import Overview, PeerRow, SpeakerRow
 from vipring.health.render import show_finding, show_verdict
 from vipring.health.wording.words import counted
 from vipring.kube.scale import is_large

@@ -13,10 +13,10 @@ from typing import Final, TypeVar, get_args
 import msgspec
 from msgspec import inspect
 
-from cluster.config.model import LabelRequirement, Selector
 from cluster.config.resources.fields import VALUES, Expression, LabelSelector
 from cluster.config.resources.kinds import Resource
 from cluster.config.resources.specs import PeerSpec
+from cluster.config.selectors import LabelRequirement, Selector
 from cluster.config.spelling import resembles
 from cluster.config.values import is_label_name, is_label_value
 from cluster.errors import ConfigError

@@ -9,7 +9,8 @@ from operator import or_
 from typing import Generic, NamedTuple, TypeVar
 
 from cluster.config.labelindex import LabelIndex
-from cluster.config.model import BgpAdvertisement, Peer, Selector
+from cluster.config.model import BgpAdvertisement, Peer
+from cluster.config.selectors import Selector
 
 T = TypeVar("T", Peer, BgpAdvertisement)
 K = TypeVar("K", bound=Hashable)

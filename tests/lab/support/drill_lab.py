@@ -21,6 +21,7 @@ from chaos.instruments import probe_figures, running
 from chaos.lab.lab import Lab
 from chaos.lab.settings import LabSettings
 from chaos.stage import Stage, until
+from vipring import manifests
 from vipring.drill.report import DrillDocument
 
 SERVICE = "web"
@@ -53,9 +54,9 @@ async def drilled_lab(nodes: int = 3, *, website: bool = False) -> AsyncIterator
     async with Lab(nodes, settings=SETTINGS) as lab:
         stage = Stage(lab)
         await lab.apply(install.manifest("namespace.yaml"))
-        await lab.apply(install.documents(install.vipring(["--relay=off"] * website)))
+        await lab.apply(manifests.documents(install.vipring(["--relay=off"] * website)))
         await lab.apply([install.secret(install.random_key())])
-        await lab.apply(install.documents(install.pool_config()))
+        await lab.apply(manifests.documents(install.pool_config()))
         objects = install.echo_objects(stage.nodes, {SERVICE: (), "echo-2": (), "echo-3": ()})
         for service in objects[-3:]:
             service["spec"]["ports"] = [{"name": "http", "port": 80, "protocol": "TCP"}] if website else PORTS

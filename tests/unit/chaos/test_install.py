@@ -12,13 +12,14 @@ from chaos import install
 from chaos.family import Family
 from chaos.lab.plan import DATA_NETWORK, DATA_NETWORK6
 from cluster.config.configmap import parse_config
+from vipring import manifests
 
 pytestmark = pytest.mark.slow(seconds=1)
 
 
 def test_pool_config_is_the_shipped_example_with_other_addresses() -> None:
     shipped = yaml.safe_load(install.manifest("example-config.yaml").read_text())
-    (rendered,) = install.documents(install.pool_config("198.18.1.0/24"))
+    (rendered,) = manifests.documents(install.pool_config("198.18.1.0/24"))
     assert rendered["metadata"] == shipped["metadata"]
     config = parse_config(str(yaml.safe_load(install.pool_config("198.18.1.0/24"))["data"]["config"]))
     (pool,) = config.pools
@@ -29,10 +30,10 @@ def test_pool_config_is_the_shipped_example_with_other_addresses() -> None:
 def test_the_manifests_are_found_and_name_what_chaos_asks_for() -> None:
     kinds = {
         (str(one["kind"]), str(msgspec.to_builtins(one["metadata"])["name"]))
-        for one in install.documents(install.manifest("vipring.yaml").read_text())
+        for one in manifests.documents(install.manifest("vipring.yaml").read_text())
     }
     assert {("DaemonSet", "speaker"), ("Deployment", "controller")} <= kinds
-    (namespace,) = install.documents(install.manifest("namespace.yaml").read_text())
+    (namespace,) = manifests.documents(install.manifest("namespace.yaml").read_text())
     assert msgspec.to_builtins(namespace["metadata"])["name"] == install.NAMESPACE
 
 

@@ -11,6 +11,7 @@ from chaos import install, planned_owners
 from chaos.errors import ChaosError
 from chaos.family import Family
 from cluster.api.client import ApiClient
+from vipring import manifests
 
 pytestmark = pytest.mark.slow(seconds=7)
 
@@ -46,7 +47,7 @@ class _Api:
         lists: dict[str, list[dict[str, object]]] = {
             "nodes": [{"metadata": {"name": node}} for node in NODES],
             "services": [install.echo_service(name, address) for name, address in VIPS.items()],
-            "configmaps": install.documents(install.pool_config()),
+            "configmaps": manifests.documents(install.pool_config()),
             "endpointslices": [install.echo_slice(name, NODES) for name in VIPS],
             "pods": [],
         }

@@ -8,7 +8,8 @@ from typing import Any
 
 import msgspec
 
-from cluster.config.model import Config, Pool, Reservation, Selector
+from cluster.config.model import Config, Pool, Reservation
+from cluster.config.selectors import Selector
 from cluster.objects import (
     ConfigMap,
     LoadBalancerIngress,

@@ -10,9 +10,10 @@ from typing import Any
 import pytest
 from typing_extensions import override
 
-from controller.allocator import Allocator, PoolUsage, Terms
+from controller.allocator import Allocator, Terms
 from controller.errors import AllocationError, IncompatiblePoolsError
 from controller.space import Space, capacity
+from controller.usage import PoolUsage
 from tests.unit.controller.builders import pool
 
 HTTP = Terms(ports=frozenset({("TCP", 80)}))

@@ -4,7 +4,8 @@ from ipaddress import ip_address, ip_network
 from random import Random
 from typing import NamedTuple
 
-from cluster.config.model import Config, NextHops, Peer, Pool, Selector
+from cluster.config.model import Config, NextHops, Peer, Pool
+from cluster.config.selectors import Selector
 from election.order import Order
 from speaker.decide.decider import Decider
 from tests.unit.speaker.decide.racks import READY, STARTING, balancer, machine, pods, settle

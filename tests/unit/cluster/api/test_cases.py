@@ -441,11 +441,11 @@ def test_each_recovery_wakes_only_those_that_wait(play):
                 await client.next_recovery()
                 note("wakes")
 
-        client.recovered()
+        client.signal_recovery()
         async with beside(wait):
             for _ in range(2):
                 await anyio.sleep(1)
-                client.recovered()
+                client.signal_recovery()
             await anyio.sleep(1)
 
     play(recover)

@@ -152,14 +152,14 @@ async def test_a_recovery_wakes_only_those_who_wait_already():
         woken.append(name)
 
     async with ApiClient(Access("http://api.invalid")) as client, anyio.create_task_group() as tasks:
-        client.recovered()
+        client.signal_recovery()
         for names in (["a", "b"], ["c"]):
             woken.clear()
             for name in names:
                 tasks.start_soon(wait, name)
             await run_ready_tasks()
             assert woken == []
-            client.recovered()
+            client.signal_recovery()
             await run_ready_tasks()
             assert sorted(woken) == names
 

@@ -113,7 +113,7 @@ async def watch_services(client, rng):
     async def report_recoveries():
         while True:
             await anyio.sleep(rng.uniform(0, 20))
-            client.recovered()
+            client.signal_recovery()
 
     async with beside(lambda: reflector.run(lambda _: None), report_recoveries):
         await outlast_the_refusals()

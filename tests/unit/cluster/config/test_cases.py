@@ -8,7 +8,7 @@ import pytest
 from cluster.annotations import NEXT_HOPS, PING
 from cluster.config.configmap import config_of, parse_config
 from cluster.config.document import MAX_KEY, MAX_TEXT_BYTES, load_document
-from cluster.config.model import BgpAdvertisement, Config, Pool, Reservation, Selector
+from cluster.config.model import BgpAdvertisement, Config, Pool, Reservation
 from cluster.config.nexthops import next_hops_of
 from cluster.config.prefixes import Prefix, host_bits, largest_blocks, overlaps, parse_prefixes
 from cluster.config.reading import ConfigGate, without_room
@@ -19,6 +19,7 @@ from cluster.config.resources.remarks import warnings_for
 from cluster.config.resources.specs import PoolSpec
 from cluster.config.resources.statuses import state_of
 from cluster.config.scalar import Scalar
+from cluster.config.selectors import Selector
 from cluster.errors import ConfigError
 from cluster.objects import ConfigMap
 from tests.edits import edited

@@ -13,13 +13,12 @@ from cluster.config.model import (
     BfdProfile,
     BgpAdvertisement,
     Config,
-    LabelRequirement,
     Layer2Advertisement,
-    NodeSelector,
     Peer,
     Pool,
     is_buggy,
 )
+from cluster.config.selectors import LabelRequirement, NodeSelector
 from cluster.errors import ConfigError
 from cluster.objects import ConfigMap, ObjectMeta
 

@@ -42,7 +42,7 @@ def test_ten_times_the_objects_are_ten_times_the_work_and_one_error_each(shape):
     for count in (20, 200):
         made = sources(pool(), *(each for n in range(count) for each in make(n)))
         profile = cProfile.Profile()
-        found = profile.runcall(made.verdict).errors
+        found = profile.runcall(made.validate_resources).errors
         assert len(found) == len({each.name for each in found}) == errors * count
         calls.append(sum(each.callcount for each in profile.getstats()))
     assert calls[1] <= 11 * calls[0]

@@ -4,8 +4,9 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.config.labelindex import SelectorIndex
-from cluster.config.model import LabelRequirement, Pool, Reservation, Selector
+from cluster.config.model import Pool, Reservation
 from cluster.config.reservations import Reservations
+from cluster.config.selectors import LabelRequirement, Selector
 from cluster.limits import Limit
 from cluster.objects import ObjectMeta, Service
 

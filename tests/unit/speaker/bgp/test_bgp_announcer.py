@@ -10,7 +10,8 @@ import pytest
 from announcer.bgp.outgoing import GRACEFUL_SHUTDOWN, Route
 from announcer.bgp.session import Changed, State
 from announcer.bgp.wire.notification import Cease
-from cluster.config.model import BgpAdvertisement, LabelRequirement, NodeSelector, Peer
+from cluster.config.model import BgpAdvertisement, Peer
+from cluster.config.selectors import LabelRequirement, NodeSelector
 from cluster.objects import Node, NodeSpec, ObjectMeta
 from speaker.announcements import ServiceAnnounced, ServiceWithdrawn
 from speaker.announcer import Announcer

@@ -16,7 +16,8 @@ from announcer.bgp.session import PeerConfig, Session
 from announcer.bgp.wire.prefixes import Family
 from cluster.config.model import BfdProfile, Peer
 from speaker.bgp.metrics import bgp_metrics
-from speaker.bgp.peer import PeerSession, key_of, session_config, sessions_of
+from speaker.bgp.peer import PeerSession, key_of, session_config
+from speaker.bgp.sessions import sessions_of
 from tests.unit.announcer.bgp.pair import UP, Pair
 
 PEER = Peer(64512, 64500, IPv4Address("198.18.0.2"))

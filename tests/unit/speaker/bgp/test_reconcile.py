@@ -8,7 +8,8 @@ import pytest
 from structlog.testing import capture_logs
 
 from announcer.bgp.wire.notification import Cease, cease
-from cluster.config.model import LabelRequirement, NodeSelector, Pool
+from cluster.config.model import Pool
+from cluster.config.selectors import LabelRequirement, NodeSelector
 from speaker.bgp import reconcile
 from speaker.bgp.peer import key_of
 from speaker.bgp.routes import Routes

@@ -15,7 +15,8 @@ import pytest
 from announcer.bgp.session import PeerConfig
 from announcer.bgp.shell import Remote
 from announcer.bgp.wire.prefixes import Family
-from cluster.config.model import BfdProfile, BgpAdvertisement, NextHops, Peer, Pool, Selector
+from cluster.config.model import BfdProfile, BgpAdvertisement, NextHops, Peer, Pool
+from cluster.config.selectors import Selector
 from speaker.bgp import reconcile
 from speaker.bgp.peer import RESTART_S
 from speaker.bgp.plan import reset_by

@@ -3,7 +3,8 @@
 from ipaddress import ip_address, ip_network
 
 from cluster.annotations import SPREAD
-from cluster.config.model import BgpAdvertisement, Config, Layer2Advertisement, NextHops, Peer, Pool, Selector
+from cluster.config.model import BgpAdvertisement, Config, Layer2Advertisement, NextHops, Peer, Pool
+from cluster.config.selectors import Selector
 from cluster.objects import Endpoint, EndpointConditions, NodeAddress
 from election.order import Order
 from speaker.decide.decider import Decider

@@ -5,7 +5,8 @@ from ipaddress import ip_network
 import pytest
 
 from cluster.annotations import FROM_POOL
-from cluster.config.model import BgpAdvertisement, Config, Layer2Advertisement, Pool, Selector
+from cluster.config.model import BgpAdvertisement, Config, Layer2Advertisement, Pool
+from cluster.config.selectors import Selector
 from cluster.objects import EndpointCounts, Node, ObjectMeta
 from election.election import Election
 from election.order import Order

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from ipaddress import ip_network
 
-from cluster.config.model import Config, Layer2Advertisement, Pool, Selector
+from cluster.config.model import Config, Layer2Advertisement, Pool
+from cluster.config.selectors import Selector
 from cluster.objects import Node, ObjectMeta
 from tests.unit.speaker.builders import piece, service
 from tests.unit.speaker.decide.builders import decider_with_service

@@ -2,7 +2,8 @@
 
 import pytest
 
-from cluster.config.model import BgpAdvertisement, Config, Layer2Advertisement, Pool, Preference, Selector
+from cluster.config.model import BgpAdvertisement, Config, Layer2Advertisement, Pool, Preference
+from cluster.config.selectors import Selector
 from cluster.limits import Limit
 from election.model import Reason, ServiceView
 from speaker.decide.advertisements import AdvertisementIndex, matching, node_label_keys

@@ -3,7 +3,8 @@
 import pytest
 
 from cluster.annotations import EXCLUDE_LABEL
-from cluster.config.model import BgpAdvertisement, Selector
+from cluster.config.model import BgpAdvertisement
+from cluster.config.selectors import Selector
 from cluster.limits import Limit
 from cluster.objects import Endpoint, Node, NodeCondition
 from election.order import Order
