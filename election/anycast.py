@@ -56,9 +56,9 @@ def _answer(
     reason = node_refusal(election.node(node), election.order, anycast=True)
     if reason := reason or address_refusal(node, homes, rule, [service], Order.CURRENT):
         return Answer(reason)
-    if not election.makeshift(node, rule.ending):
+    if not election.penalty(node, rule.ending):
         return Answer(None)
-    penalty = partial(election.makeshift, ending=rule.ending)
+    penalty = partial(election.penalty, ending=rule.ending)
 
     def without_cordon(name: str) -> int:
         return penalty(name) & ~CORDON

@@ -22,7 +22,7 @@ class Who(IntEnum):
     """
 
 
-class Contest(IntEnum):
+class ConflictResponse(IntEnum):
     """The owner's response to an address conflict. The values are part of the encoding of events."""
 
     NONE = 0

@@ -28,7 +28,7 @@ class RateLimiter(Generic[K]):
         self._most = most
         self._reported: OrderedDict[K, _Last] = OrderedDict()
 
-    def tell(self, what: K, now: float, *, times: int = 1) -> int | None:
+    def admit(self, what: K, now: float, *, times: int = 1) -> int | None:
         """Record `times` occurrences of the key `what`, and return None if they must not be reported now.
 
         Otherwise return how many were suppressed since the last report. The key then counts as reported.

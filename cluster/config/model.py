@@ -12,7 +12,7 @@ from typing import ClassVar, Literal, TypeAlias
 from cluster.address import Address, Network
 from cluster.config.labelindex import SelectorIndex
 from cluster.config.lookup import Bound, Lookup, bounds, place
-from cluster.config.selectors import NodeSelector, Selector
+from cluster.config.selectors import Selector
 
 PoolProtocol: TypeAlias = Literal["layer2", "bgp"]
 Source: TypeAlias = Literal["configmap", "resources"]
@@ -271,7 +271,7 @@ class Peer:
     peer_port: int = 179
     hold_time_s: int = 90
     router_id: IPv4Address | None = None
-    node_selectors: tuple[NodeSelector, ...] = (NodeSelector(),)
+    node_selectors: tuple[Selector, ...] = (Selector(),)
     password: str = field(default="", repr=False)
     source_address: Address | None = None
     keepalive_time_s: int | None = None

@@ -13,7 +13,7 @@ from cluster.config.model import BfdProfile, Peer
 from cluster.config.passwords import key_of, password_warning
 from cluster.config.prefixes import PEER_ADDRESS, is_on_link, parse_address, parse_peer_address
 from cluster.config.schema import RawExpression, RawPeer, RawSelector
-from cluster.config.selectors import LabelRequirement, NodeSelector
+from cluster.config.selectors import LabelRequirement, Selector
 from cluster.config.values import bounded, duration, is_label_name, is_label_value
 from cluster.errors import ConfigError
 from cluster.text import unseen
@@ -77,7 +77,7 @@ def _checked(raw: RawPeer, path: str) -> Peer:
         peer_port=bounded(raw.peer_port, f"{path}.peer-port", 0, 65535) or 179,
         hold_time_s=_hold_time(raw.hold_time, f"{path}.hold-time") if raw.hold_time else 90,
         router_id=router_id if isinstance(router_id, IPv4Address) else None,
-        node_selectors=selectors or (NodeSelector(),),
+        node_selectors=selectors or (Selector(),),
         password=key_of(str(raw.password or "")),
         source_address=source,
         keepalive_time_s=keepalive_s or None,
@@ -107,7 +107,7 @@ def _label_value(value: str, path: str) -> str:
     return str(value)
 
 
-def _selector(raw: RawSelector, path: str) -> NodeSelector:
+def _selector(raw: RawSelector, path: str) -> Selector:
     labels = [
         (_label_key(key, f"{path}.match-labels"), _label_value(value, f"{path}.match-labels"))
         for key, value in (raw.match_labels or {}).items()
@@ -116,7 +116,7 @@ def _selector(raw: RawSelector, path: str) -> NodeSelector:
         _requirement(expression, f"{path}.match-expressions[{number}]")
         for number, expression in enumerate(raw.match_expressions or ())
     ]
-    return NodeSelector(tuple(sorted(labels)), tuple(expressions))
+    return Selector(tuple(sorted(labels)), tuple(expressions))
 
 
 def _requirement(raw: RawExpression, path: str) -> LabelRequirement:

@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Literal, TypeAlias
+from typing import Literal
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,18 +27,14 @@ class LabelRequirement:
 
 
 @dataclass(frozen=True, slots=True)
-class NodeSelector:
-    """A label selector: every label and every requirement must match; an empty one matches all nodes."""
+class Selector:
+    """A label selector: every label and every requirement must match; an empty one matches everything."""
 
     match_labels: tuple[tuple[str, str], ...] = ()
     match_expressions: tuple[LabelRequirement, ...] = ()
 
     def matches(self, labels: Mapping[str, str]) -> bool:
-        """Whether a node with these labels is selected."""
+        """Whether an object with these labels is selected."""
         return all(labels.get(key) == value for key, value in self.match_labels) and all(
             requirement.matches(labels) for requirement in self.match_expressions
         )
-
-
-Selector: TypeAlias = NodeSelector
-"""A label selector for any kind of object, such as Services, Namespaces and pools."""

@@ -49,7 +49,7 @@ class Setting:
 
 
 @dataclass(frozen=True, slots=True)
-class Told:
+class ViewChange:
     """A change in one member's view of another, for drawing timelines."""
 
     at: float
@@ -76,7 +76,7 @@ class Outcome:
     datagrams: int
     datagram_bytes: int
     violations: list[Violation]
-    told: list[Told]
+    changes: list[ViewChange]
 
 
 class _Detection:
@@ -154,8 +154,8 @@ def run(setting: Setting, seed: int, schedule: tuple[AnyFault, ...] | None = Non
     member_s = simulation.member_seconds
     detection = _Detection(simulation)
     checks = Checks(simulation, bounds, began_at + faulty_s)
-    told: list[Told] = []
-    simulation.listeners.append(lambda happening: _note(told, happening, simulation.now - began_at))
+    changes: list[ViewChange] = []
+    simulation.listeners.append(lambda happening: _note(changes, happening, simulation.now - began_at))
 
     def begin(fault: AnyFault) -> None:
         names = [name for name in named(fault) if simulation.host(name).node is not None]
@@ -185,17 +185,17 @@ def run(setting: Setting, seed: int, schedule: tuple[AnyFault, ...] | None = Non
         datagrams=simulation.datagrams - packets,
         datagram_bytes=simulation.datagram_bytes - octets,
         violations=checks.violations,
-        told=told,
+        changes=changes,
     )
 
 
-def _note(told: list[Told], happening: Happening, at: float) -> None:
+def _note(changes: list[ViewChange], happening: Happening, at: float) -> None:
     match happening.what:
         case MemberSuspect(view, _):
-            told.append(Told(at, happening.member, view.name, "suspect"))
+            changes.append(ViewChange(at, happening.member, view.name, "suspect"))
         case MemberDead(view, _):
-            told.append(Told(at, happening.member, view.name, "dead"))
+            changes.append(ViewChange(at, happening.member, view.name, "dead"))
         case MemberAlive(view) | MemberJoined(view):
-            told.append(Told(at, happening.member, view.name, "alive"))
+            changes.append(ViewChange(at, happening.member, view.name, "alive"))
         case _:
             pass

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 
 from cluster.address import Address
 from cluster.config.model import Peer
-from cluster.config.selectors import NodeSelector
+from cluster.config.selectors import Selector
 from speaker.bgp.names import place_of
 
 
@@ -38,7 +38,7 @@ def session_settings(config: Peer) -> Peer:
     """Return the peer's settings that require a new session when they change. All other fields are blanked."""
     return dataclasses.replace(
         config,
-        node_selectors=(NodeSelector(),),
+        node_selectors=(Selector(),),
         name="",
         next_hops=None,
         bfd=None,

@@ -85,7 +85,7 @@ class AnycastAddresses:
             self._announcer[address] = node
             self._left_to.setdefault(node, set()).add(address)
 
-    def is_anyones(self, address: Address, services: Iterable[ServiceView]) -> bool:
+    def has_announcer(self, address: Address, services: Iterable[ServiceView]) -> bool:
         """Whether there is a node that announces the address for one of these Services."""
         return self._any_node(address, services) is not None
 

@@ -32,7 +32,7 @@ def placement_note(decider: DecisionState, key: str, address: Address, subnets: 
         remedy = Placement.BGP_INSIDE_SUBNET
         return note(f"{remedy.symptom} {subnet}", remedy) if subnet is not None else ""
     if subnet is None:
-        if not own or decider.goes_everywhere(address):
+        if not own or decider.is_anycast(address):
             return ""
         return note(f"{Placement.OUTSIDE_SUBNET.symptom} ({few(map(str, own))})", Placement.OUTSIDE_SUBNET)
     if subnet.version == 4 and subnet.num_addresses > 2 and address in (subnet[0], subnet[-1]):

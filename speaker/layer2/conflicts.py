@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from typing import Final
 
-from announcer.layer2.conflicts import Contest, Who
+from announcer.layer2.conflicts import ConflictResponse, Who
 from announcer.layer2.messages import ForeignAnswer
 from announcer.layer2.ratelimit import RateLimiter
 from cluster.address import Address
@@ -27,7 +27,7 @@ class ConflictEvents:
 
     def __init__(self, record: Callable[[str, str, str, str], bool]) -> None:
         self._record = record
-        self._limiter: RateLimiter[tuple[str, Address, bytes, Contest]] = RateLimiter(
+        self._limiter: RateLimiter[tuple[str, Address, bytes, ConflictResponse]] = RateLimiter(
             again_s=FOREIGN_AGAIN_S, most=MAX_FOREIGN_REPORTED
         )
 
@@ -39,11 +39,11 @@ class ConflictEvents:
         """
         if event.who is Who.PLAIN:
             return
-        over = event.contest is Contest.OVER
+        over = event.response is ConflictResponse.OVER
         kind, reason = ("Normal", "foreignAnswerOver") if over else ("Warning", "foreignAnswer")
         for service in users:
-            about = service, event.address, event.mac, event.contest
-            if self._limiter.tell(about, now) is None:
+            about = service, event.address, event.mac, event.response
+            if self._limiter.admit(about, now) is None:
                 continue
             queued = self._record(service, kind, reason, message)
             if not queued:

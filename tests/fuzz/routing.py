@@ -8,7 +8,7 @@ from typing_extensions import override
 
 from announcer.bfd import packet as bfd
 from announcer.bgp.outgoing import Outgoing, Route
-from announcer.bgp.session import Changed, Oddity, PeerConfig, Session, State
+from announcer.bgp.session import Changed, MalformedUpdate, PeerConfig, Session, State
 from announcer.bgp.wire.framing import KEEPALIVE, Kind, frame
 from announcer.bgp.wire.opening import GracefulRestart, Open
 from announcer.bgp.wire.prefixes import Family
@@ -60,7 +60,7 @@ class BgpSession(Target):
             match output:
                 case Changed(reason=reason) if reason:
                     said.append(reason)
-                case Oddity(problem=problem):
+                case MalformedUpdate(problem=problem):
                     said.append(problem)
         # An error ends the session with one notification, and the next attempt is on its way.
         assert session.sent[Kind.NOTIFICATION] <= 1

@@ -98,7 +98,7 @@ class Incremental(RuleBasedStateMachine):
         by_segment=st.booleans(),
         keys=st.permutations(["a/1", "a/2", "b/1"]),
     )
-    def set_dialect(
+    def set_algorithm(
         self, order: Order, alike: bool, maintenance: bool, by_segment: bool, keys: list[str]
     ) -> None:
         self.order = order
@@ -110,7 +110,7 @@ class Incremental(RuleBasedStateMachine):
             self.check(self.election.renew(key))
 
     def speak(self, election: Election) -> set[Address]:
-        return election.set_dialect(
+        return election.set_algorithm(
             self.order, serving_alike=self.alike, maintenance=self.maintenance, by_segment=self.by_segment
         )
 

@@ -28,7 +28,7 @@ class History:
         self.nodes = {}
         self.lost = {}
         self.members = None
-        self.dialect = {"serving_alike": False, "maintenance": True, "by_segment": True}
+        self.algorithm = {"serving_alike": False, "maintenance": True, "by_segment": True}
 
     def chance(self, share):
         return self.rng.random() < share
@@ -85,10 +85,10 @@ class History:
         self.lost[name] = frozenset(self.some(PREFIXES, self.rng.choice([0, 0.4])))
         yield self.election.set_lost(name, self.lost[name])
 
-    def change_dialect(self):
+    def change_algorithm(self):
         self.order = self.rng.choice(list(Order))
-        self.dialect = {name: self.chance(0.7) != (name == "serving_alike") for name in self.dialect}
-        yield self.election.set_dialect(self.order, **self.dialect)
+        self.algorithm = {name: self.chance(0.7) != (name == "serving_alike") for name in self.algorithm}
+        yield self.election.set_algorithm(self.order, **self.algorithm)
         yield from map(self.election.renew, KEYS)
 
     def works(self, name, address):
@@ -98,13 +98,13 @@ class History:
         return (
             (self.members is None or name in self.members)
             and (self.order is Order.V09 or (node and not node.excluded and not node.network_unavailable))
-            and not any(address in one if self.dialect["by_segment"] else one.version == 4 for one in lost)
+            and not any(address in one if self.algorithm["by_segment"] else one.version == 4 for one in lost)
         )
 
     def penalty(self, name):
         """Whether a node is in maintenance, and whether for more than a cordon."""
         node = self.nodes.get(name, NodeView(name))
-        spared = node.maintenance and self.dialect["maintenance"]
+        spared = node.maintenance and self.algorithm["maintenance"]
         return spared, spared and not node.cordoned
 
     def ranks(self, address):
@@ -115,7 +115,7 @@ class History:
         text, weights = (str(first.addresses[0]), first.weights) if current else (first.key, {})
         for name in [name for name, node in self.nodes.items() if address in node.addresses] or NODES:
             if ready := [
-                each.ready or not view.local or self.dialect["serving_alike"]
+                each.ready or not view.local or self.algorithm["serving_alike"]
                 for view in views
                 if view.scope is None or name in view.scope.nodes
                 for each in view.endpoints
@@ -159,7 +159,8 @@ def test_the_answers_follow_from_the_present_inputs(order, keeps_rankings):
         before = {}
         history.election.keeps_rankings = keeps_rankings
         changes = [
-            getattr(history, f"change_{each}") for each in ("service", "node", "links", "members", "dialect")
+            getattr(history, f"change_{each}")
+            for each in ("service", "node", "links", "members", "algorithm")
         ]
         for change in rng.choices(changes, [6, 5, 3, 2, 1], k=80):
             for moved in change():

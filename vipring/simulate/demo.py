@@ -38,9 +38,9 @@ def lines() -> Iterator[str]:
 
 def _events(outcome: Outcome) -> Iterator[str]:
     (crash,) = outcome.schedule
-    yield f"{0:6.2f} s  {outcome.told[0].subject} loses power"
-    for told in outcome.told:
-        yield f"{told.at - crash.at_s:6.2f} s  {told.observer} {_VERBS[told.state].format(told.subject)}"
+    yield f"{0:6.2f} s  {outcome.changes[0].subject} loses power"
+    for change in outcome.changes:
+        yield f"{change.at - crash.at_s:6.2f} s  {change.observer} {_VERBS[change.state].format(change.subject)}"
 
 
 if __name__ == "__main__":

@@ -36,12 +36,12 @@ def _views(outcome: Outcome) -> dict[str, Line]:
     """Return a time series for "suspect" and for "dead": the number of (observer, subject) pairs in that state."""
     held: dict[tuple[str, str], str] = {}
     lines: dict[str, list[tuple[float, float]]] = {"suspect": [(0.0, 0.0)], "dead": [(0.0, 0.0)]}
-    for told in outcome.told:
-        pair = told.observer, told.subject
+    for change in outcome.changes:
+        pair = change.observer, change.subject
         before = held.get(pair, "alive")
-        held[pair] = told.state
+        held[pair] = change.state
         for state, line in lines.items():
-            change = (told.state == state) - (before == state)
-            if change:
-                line.append((told.at, line[-1][1] + change))
+            step = (change.state == state) - (before == state)
+            if step:
+                line.append((change.at, line[-1][1] + step))
     return dict(lines)

@@ -247,7 +247,7 @@ class Node:
         self.roster = candidates({**self.members, self.name: own})
         metas = {name: Meta.decode(seen.meta) for name, seen in self.members.items() if seen.state.present}
         self.by_segment = not self.released and compatibility_mode((), members=metas).by_segment
-        self.decider.set_dialect(Order.CURRENT, serving_alike=False, by_segment=self.by_segment, cause="")
+        self.decider.set_algorithm(Order.CURRENT, serving_alike=False, by_segment=self.by_segment, cause="")
 
     def tell_able(self) -> None:
         """As the speaker and its ring keeper do."""

@@ -178,9 +178,7 @@ class Speaker:
     def _perform(self, decisions):
         self.bgp.apply_decisions(decisions)
         self._respond(decisions.by("layer2"))
-        routed = (
-            filter(self.decider.goes_everywhere, self.decider.in_use()) if decisions.peers_changed else ()
-        )
+        routed = filter(self.decider.is_anycast, self.decider.in_use()) if decisions.peers_changed else ()
         for address in (*decisions.touched, *routed):
             self.copies[address] = {
                 "owner": self.decider.owner(address),

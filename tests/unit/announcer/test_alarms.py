@@ -6,7 +6,7 @@ import pytest
 
 from announcer.layer2.claims.states import State
 from announcer.layer2.conflictdetection import ALARM_S, IDENTIFY_S, MAX_ALARMED
-from announcer.layer2.conflicts import Contest, Who
+from announcer.layer2.conflicts import ConflictResponse, Who
 from announcer.layer2.messages import Add, ClaimChanged, ForeignAnswer, Introduce, Renew
 from announcer.layer2.segment.membertable import MemberTable
 from announcer.layer2.wire import arp, signed
@@ -27,7 +27,7 @@ def test_a_stranger_that_announces_what_is_announced_here_is_named_and_answered_
     bench.sent.clear()
     assert bench.say(stranger) == (arp.answer(stranger, HOME.mac, {VIP}) if request else None)
     assert bench.core.busy is not request, "the next request does not wait for the alarm"
-    told = [ForeignAnswer(IPv4Address(VIP), ASKER, b"", Who.HOST, Contest.DEFENDED)]
+    told = [ForeignAnswer(IPv4Address(VIP), ASKER, b"", Who.HOST, ConflictResponse.DEFENDED)]
     bench.run(LOOKED_AT_S)
     assert bench.take(ForeignAnswer) == told
     assert bench.sent == []
@@ -96,8 +96,10 @@ ANNOUNCED_BY_ANOTHER = [
 ]
 
 
-def told_of(mac: bytes, who: Who = Who.HOST, contest: Contest = Contest.NONE) -> list[ForeignAnswer]:
-    return [ForeignAnswer(IPv4Address(VIP), mac, b"", who, contest)]
+def told_of(
+    mac: bytes, who: Who = Who.HOST, response: ConflictResponse = ConflictResponse.NONE
+) -> list[ForeignAnswer]:
+    return [ForeignAnswer(IPv4Address(VIP), mac, b"", who, response)]
 
 
 @pytest.mark.parametrize("data", ANNOUNCED_BY_ANOTHER)
@@ -108,7 +110,7 @@ def test_another_ring_secret_is_a_strangers_where_the_address_is_announced(data:
     for _ in range(30):
         assert bench.say(data) is None
         bench.run(0.1)
-    assert bench.take(ForeignAnswer) == told_of(ASKER, Who.OTHER_RING, Contest.DEFENDED)
+    assert bench.take(ForeignAnswer) == told_of(ASKER, Who.OTHER_RING, ConflictResponse.DEFENDED)
     assert bench.take(ClaimChanged) == []
     assert bench.sent == []
     assert bench.ask() is not None

@@ -5,7 +5,7 @@ from ipaddress import IPv4Address
 import pytest
 
 from announcer.layer2.conflictdetection import DEFENCES, DEFEND_S, IDENTIFY_S, OVER_S, PROBE_S, ROUND_S
-from announcer.layer2.conflicts import Contest, Who
+from announcer.layer2.conflicts import ConflictResponse, Who
 from announcer.layer2.messages import Add, ForeignAnswer, Introduce, Locate, Lose, Members, Remove, Renew
 from announcer.layer2.wire import arp, signed
 from announcer.layer2.wire.frame import Said, gratuitous
@@ -65,12 +65,12 @@ class Segment:
 def test_a_silent_machine_is_found_named_and_defended_against_at_the_rate_of_rfc_5227() -> None:
     segment = Segment(VIP)
     segment.run(2 * ROUND_S + IDENTIFY_S)
-    assert segment.told == [ForeignAnswer(IPv4Address(VIP), ASKER, b"", Who.HOST, Contest.DEFENDED)]
+    assert segment.told == [ForeignAnswer(IPv4Address(VIP), ASKER, b"", Who.HOST, ConflictResponse.DEFENDED)]
     segment.run(DEFENCES * (DEFEND_S + 2 * ROUND_S))
     gaps = [after - before for before, after in zip(segment.defended, segment.defended[1:], strict=False)]
     assert len(segment.defended) == DEFENCES
     assert min(gaps) >= DEFEND_S
-    assert segment.told[-1].contest is Contest.GIVEN_UP
+    assert segment.told[-1].response is ConflictResponse.GIVEN_UP
     assert segment.bench.ask() is not None, "it is answered for all the same"
 
 
@@ -80,7 +80,7 @@ def test_when_it_is_gone_that_is_told() -> None:
     segment.has = ()
     segment.told.clear()
     segment.run(OVER_S + 5 * ROUND_S)
-    assert segment.told == [ForeignAnswer(IPv4Address(VIP), ASKER, b"", contest=Contest.OVER)]
+    assert segment.told == [ForeignAnswer(IPv4Address(VIP), ASKER, b"", response=ConflictResponse.OVER)]
     defended = len(segment.defended)
     segment.run(10 * DEFEND_S)
     assert len(segment.defended) == defended, "nobody is defended against who says nothing"
@@ -90,12 +90,12 @@ def test_when_it_comes_back_that_is_told_at_once() -> None:
     segment = Segment(VIP)
     segment.run(2 * ROUND_S + IDENTIFY_S)
     segment.has = ()
-    while not any(event.contest is Contest.OVER for event in segment.told):
+    while not any(event.response is ConflictResponse.OVER for event in segment.told):
         segment.run(1.0)
     segment.bench.say(announced(ASKER))
     segment.told.clear()
     segment.run(IDENTIFY_S + 0.2)
-    assert [event.contest for event in segment.told] == [Contest.DEFENDED]
+    assert [event.response for event in segment.told] == [ConflictResponse.DEFENDED]
 
 
 def test_an_ordinary_request_from_the_address_gives_it_away() -> None:
@@ -103,7 +103,7 @@ def test_an_ordinary_request_from_the_address_gives_it_away() -> None:
     asks = Said(arp.BROADCAST, ASKER, arp.REQUEST, ASKER, VIP, bytes(6), CLIENT)
     segment.bench.say(arp.encode(asks))
     segment.run(IDENTIFY_S + 0.2)
-    assert segment.told == [ForeignAnswer(IPv4Address(VIP), ASKER, b"", Who.HOST, Contest.DEFENDED)]
+    assert segment.told == [ForeignAnswer(IPv4Address(VIP), ASKER, b"", Who.HOST, ConflictResponse.DEFENDED)]
     segment = Segment()
     assert segment.bench.say(arp.encode(asks._replace(target_ip=OTHER))) is not None, (
         "it asks for one of ours"
@@ -115,7 +115,9 @@ def test_an_ordinary_request_from_the_address_gives_it_away() -> None:
 def test_a_host_that_answers_for_everything_is_called_that_and_not_defended_against() -> None:
     segment = Segment(everything=True)
     segment.run(60.0)
-    assert {(event.who, event.contest) for event in segment.told} == {(Who.EVERYTHING, Contest.NONE)}
+    assert {(event.who, event.response) for event in segment.told} == {
+        (Who.EVERYTHING, ConflictResponse.NONE)
+    }
     assert segment.defended == []
 
 
@@ -177,13 +179,13 @@ def test_a_silent_host_on_a_settled_address_is_reported_and_its_end_within_45_s(
     segment = settled(20)
     segment.has = (VIP,)
     segment.run(305.0)
-    assert segment.told[0] == ForeignAnswer(IPv4Address(VIP), ASKER, b"", Who.HOST, Contest.DEFENDED)
+    assert segment.told[0] == ForeignAnswer(IPv4Address(VIP), ASKER, b"", Who.HOST, ConflictResponse.DEFENDED)
     segment.has = ()
     segment.run(45.0)
-    assert segment.told[-1].contest is Contest.OVER
+    assert segment.told[-1].response is ConflictResponse.OVER
     segment.has = (VIP,)
     segment.run(8.0)
-    assert segment.told[-1].contest is Contest.DEFENDED, "a host that comes back soon is found soon"
+    assert segment.told[-1].response is ConflictResponse.DEFENDED, "a host that comes back soon is found soon"
 
 
 @pytest.mark.parametrize("returning", [False, True])
@@ -205,7 +207,7 @@ def test_a_frame_of_a_metallb_speaker_ends_the_slow_rate_too() -> None:
     bench.say(announced(ASKER))
     segment.asked.clear()
     segment.run(55.0)
-    assert [(event.who, event.contest) for event in segment.told] == [(Who.PLAIN, Contest.NONE)]
+    assert [(event.who, event.response) for event in segment.told] == [(Who.PLAIN, ConflictResponse.NONE)]
     assert sum(address == VIP for _, address in segment.asked) >= 10
 
 
@@ -258,28 +260,28 @@ def announced(mac: bytes) -> bytes:
     return arp.encode(gratuitous(arp.REPLY, mac=mac, address=VIP))
 
 
-def run_and_take_foreign_answers(bench: Bench) -> list[tuple[Who, bytes, Contest]]:
+def run_and_take_foreign_answers(bench: Bench) -> list[tuple[Who, bytes, ConflictResponse]]:
     bench.run(IDENTIFY_S + 0.2)
     told = [event for event in bench.take(ForeignAnswer) if isinstance(event, ForeignAnswer)]
-    return [(event.who, event.member, event.contest) for event in told]
+    return [(event.who, event.member, event.response) for event in told]
 
 
 def test_a_metallb_speaker_is_no_stranger() -> None:
     bench = plain()
     bench.say(announced(ASKER))
-    assert run_and_take_foreign_answers(bench) == [(Who.PLAIN, b"", Contest.NONE)], (
+    assert run_and_take_foreign_answers(bench) == [(Who.PLAIN, b"", ConflictResponse.NONE)], (
         "nobody knows where it is yet"
     )
     other = b"\x02" + bytes(5)
     request = Said(HOME.mac, ASKER, arp.REQUEST, ASKER, N2_ADDRESS, bytes(6), bytes([198, 18, 0, 11]))
     bench.say(arp.encode(request))
     bench.say(announced(other))
-    assert run_and_take_foreign_answers(bench) == [(Who.HOST, b"", Contest.DEFENDED)]
+    assert run_and_take_foreign_answers(bench) == [(Who.HOST, b"", ConflictResponse.DEFENDED)]
     bench = plain()
     bench.say(arp.encode(request))
     bench.say(announced(ASKER))
     bench.core.receive_command(Lose(0, bench.now, (name_hash("m1"),)), now=bench.now)
-    assert run_and_take_foreign_answers(bench) == [(Who.PLAIN, name_hash("m1"), Contest.NONE)], (
+    assert run_and_take_foreign_answers(bench) == [(Who.PLAIN, name_hash("m1"), ConflictResponse.NONE)], (
         "it has just left"
     )
 
@@ -288,10 +290,10 @@ def test_a_metallb_speaker_that_leaves_before_it_is_known_is_no_stranger_either(
     bench = plain()
     bench.say(announced(ASKER))
     bench.core.receive_command(Lose(0, bench.now, (name_hash("m1"),)), now=bench.now)
-    assert run_and_take_foreign_answers(bench) == [(Who.PLAIN, b"", Contest.NONE)]
+    assert run_and_take_foreign_answers(bench) == [(Who.PLAIN, b"", ConflictResponse.NONE)]
     bench.run(60.0)
     bench.say(announced(ASKER))
-    assert run_and_take_foreign_answers(bench) == [(Who.HOST, b"", Contest.DEFENDED)]
+    assert run_and_take_foreign_answers(bench) == [(Who.HOST, b"", ConflictResponse.DEFENDED)]
 
 
 def test_two_rings_that_defend_the_same_address_make_no_storm() -> None:

@@ -7,7 +7,7 @@ import pytest
 from announcer.child.codec import MAX_FRAME
 from announcer.errors import MessageError
 from announcer.layer2.claims.states import ANYONE, Reason, State
-from announcer.layer2.conflicts import Contest, Who
+from announcer.layer2.conflicts import ConflictResponse, Who
 from announcer.layer2.messages import (
     Able,
     Add,
@@ -89,7 +89,7 @@ def received(command):
         ClaimChanged(VIP, State.CONFLICTED, Reason.STRANGER_ANSWERS, b"", ETH0.mac),
         ForeignAnswer(VIP, ETH0.mac, b""),
         ForeignAnswer(VIP, ETH0.mac, b"abcd", Who.MEMBER),
-        ForeignAnswer(VIP, ETH0.mac, b"", Who.OTHER_RING, Contest.GIVEN_UP),
+        ForeignAnswer(VIP, ETH0.mac, b"", Who.OTHER_RING, ConflictResponse.GIVEN_UP),
         LinkProven("eth0", proven=False),
         LinkProven("eth0", proven=True),
         PortsChanged((Port("eth0", (IPv4Network("198.18.0.0/16"),)), Port("eth1", (), PortState.FILTERED))),

@@ -230,7 +230,7 @@ def test_a_speaker_that_counts_serving_endpoints_alike_has_its_way() -> None:
     view = service(("a", DRAINING), ("b", DRAINING), ("c", READY), local=True)
     made = election(Order.CURRENT, view)
     assert made.owner(VIP) == "c"
-    made.set_dialect(Order.CURRENT, serving_alike=True)
+    made.set_algorithm(Order.CURRENT, serving_alike=True)
     made.renew(view.key)
     ready = service(*((name, READY) for name in "abc"), local=True)
     assert made.ranking(VIP).nodes == election(Order.CURRENT, ready).ranking(VIP).nodes != ("c",)
@@ -253,7 +253,7 @@ def test_a_node_in_maintenance_announces_only_what_no_other_can(order: Order) ->
     assert made.ranking(VIP).nodes == (first, second, third), "all alike: as without the label"
     made.set_node(NodeView(third))
     assert made.owner(VIP) == third
-    assert made.set_dialect(order, serving_alike=False, maintenance=False) == {VIP}
+    assert made.set_algorithm(order, serving_alike=False, maintenance=False) == {VIP}
     assert made.ranking(VIP).nodes == (first, second, third), "a speaker in the ring does not know it"
 
 
@@ -318,7 +318,7 @@ def test_a_lost_segment_takes_all_addresses_where_not_every_speaker_knows_of_seg
     first = made.ranking(VIP).nodes[0]
     made.set_lost(first, frozenset({ip_network("198.18.2.0/24")}))
     assert made.owner(VIP) == first
-    assert made.set_dialect(Order.CURRENT, serving_alike=False, by_segment=False) == {VIP}
+    assert made.set_algorithm(Order.CURRENT, serving_alike=False, by_segment=False) == {VIP}
     assert made.ranking(VIP).reason(first) is Reason.SEGMENT_LOST
 
 

@@ -96,7 +96,7 @@ def test_a_node_outside_the_rule_relays_to_the_member_that_follows_its_hash():
 def test_a_node_that_loses_ipv4_in_an_older_ring_wins_nothing_by_regaining_ipv6():
     six = ip_address("2001:2::1")
     election = elected(replace(local(ready=["n1"]), addresses=(six,)))
-    election.set_dialect(Order.CURRENT, serving_alike=False, by_segment=False)
+    election.set_algorithm(Order.CURRENT, serving_alike=False, by_segment=False)
     election.set_lost("n1", {ip_network("::/0")})
     assert election.set_lost("n1", {SEGMENT}) == set()
     assert election.owner(six) is None

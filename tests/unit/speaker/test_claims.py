@@ -8,7 +8,7 @@ from typing import cast
 import pytest
 
 from announcer.layer2.claims.states import Reason, State
-from announcer.layer2.conflicts import Contest, Who
+from announcer.layer2.conflicts import ConflictResponse, Who
 from announcer.layer2.messages import ClaimChanged, ForeignAnswer
 from announcer.layer2.priority import LAST_TURN
 from announcer.layer2.process.handle import Responder
@@ -205,11 +205,13 @@ STRANGER = ForeignAnswer(VIP, bytes.fromhex("0200000000aa"), b"")
 
 def test_who_answers_for_an_ipv6_address_does_so_by_ndp() -> None:
     claims = Claims("n1", cast("Responder", Told()), 6)
-    for contest, said in (
-        (Contest.NONE, "no speaker's MAC, says by NDP"),
-        (Contest.OVER, "says no more by NDP"),
+    for response, said in (
+        (ConflictResponse.NONE, "no speaker's MAC, says by NDP"),
+        (ConflictResponse.OVER, "says no more by NDP"),
     ):
-        foreign = claims.record_conflict(STRANGER._replace(address=ip_address("2001:2::1"), contest=contest))
+        foreign = claims.record_conflict(
+            STRANGER._replace(address=ip_address("2001:2::1"), response=response)
+        )
         assert said in str(foreign.fields["msg"])
 
 
@@ -218,7 +220,7 @@ def test_who_answers_for_an_ipv6_address_does_so_by_ndp() -> None:
     [
         (STRANGER, "warning", "02:00:00:00:00:aa, no speaker's MAC, says by ARP that it has 198.18.1.0"),
         (
-            STRANGER._replace(contest=Contest.GIVEN_UP),
+            STRANGER._replace(response=ConflictResponse.GIVEN_UP),
             "warning",
             "02:00:00:00:00:aa, no speaker's MAC, says by ARP that it has 198.18.1.0; "
             "this node, which owns it, goes on answering, but has announced it in vain and does not any more",
@@ -234,7 +236,7 @@ def test_who_answers_for_an_ipv6_address_does_so_by_ndp() -> None:
             "02:00:00:00:00:aa, the MetalLB speaker of node n3, says by ARP that it has 198.18.1.0",
         ),
         (
-            STRANGER._replace(contest=Contest.OVER),
+            STRANGER._replace(response=ConflictResponse.OVER),
             "info",
             "02:00:00:00:00:aa says no more by ARP that it has 198.18.1.0",
         ),
@@ -272,9 +274,9 @@ def test_who_else_uses_an_announced_address_is_shown_until_that_is_over() -> Non
 
     claims.record_conflict(STRANGER._replace(who=Who.MEMBER, member=b"n2"))
     assert mac() == "", "a kernel that has it on lo"
-    claims.record_conflict(STRANGER._replace(contest=Contest.DEFENDED))
+    claims.record_conflict(STRANGER._replace(response=ConflictResponse.DEFENDED))
     assert mac() == "02:00:00:00:00:aa"
-    claims.record_conflict(STRANGER._replace(contest=Contest.OVER))
+    claims.record_conflict(STRANGER._replace(response=ConflictResponse.OVER))
     assert mac() == ""
 
 

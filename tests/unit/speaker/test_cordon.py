@@ -226,7 +226,7 @@ def test_no_cordon_changes_which_nodes_have_a_route():
                 one = labelled(name, **{MAINTENANCE_LABEL: str(label).lower()})
                 made.set_node(cordoned(one) if cordon else one)
             settle(made)
-            nodes = frozenset(name for name, why in made.everywhere(ROUTED).items() if why is None)
+            nodes = frozenset(name for name, why in made.anycast_refusals(ROUTED).items() if why is None)
             assert nodes - set(made.backups(ROUTED, nodes))
             found.add(nodes)
         assert len(found) == 1, (labels, ends)

@@ -7,7 +7,7 @@ import pytest
 from announcer.bgp.backoff import QUICK_RETRY_S, RETRY_S, Backoff
 from announcer.bgp.outgoing import Route
 from announcer.bgp.ownaddresses import Missing
-from announcer.bgp.session import ADDRESS_GRACE_S, GATHER_S, Changed, Ending, PeerConfig, State, Told
+from announcer.bgp.session import ADDRESS_GRACE_S, GATHER_S, Changed, Ending, PeerConfig, RoutesSent, State
 from announcer.bgp.wire.framing import KEEPALIVE, Kind, encode_notification, frame
 from announcer.bgp.wire.notification import Cease, Code, Notification, cease
 from announcer.bgp.wire.opening import decode_open
@@ -59,7 +59,7 @@ def test_after_a_connection_ends_at_any_byte_the_next_is_like_a_first(end):
     first = started()
     expected = connect_and_pump(first)
     assert first.sent.endswith(b"".join(map(end_of_routes, Family)))
-    assert Told(dict.fromkeys(ROUTES, True)) in first.outputs
+    assert RoutesSent(dict.fromkeys(ROUTES, True)) in first.outputs
     stream = GREETING + end_of_routes(Family.IPV4) + frame(Kind.ROUTE_REFRESH, b"\0\x01\0\x01")
     for length in range(len(stream) + 1):
         side = started()

@@ -18,7 +18,7 @@ from announcer.bgp.session import (
     Changed,
     Close,
     Connect,
-    Oddity,
+    MalformedUpdate,
     PeerConfig,
     State,
     silence_limit_s,
@@ -316,7 +316,7 @@ def test_a_broken_attribute_is_named_and_the_session_goes_on():
     side = in_state(State.ESTABLISHED)
     side.session.receive(frame(Kind.UPDATE, bytes.fromhex("0000 0004 40010100 20c6120100")), START)
     side.pump()
-    assert side.outputs == [Oddity("AS_PATH is missing")]
+    assert side.outputs == [MalformedUpdate("AS_PATH is missing")]
     assert side.session.state is State.ESTABLISHED
 
 

@@ -18,7 +18,7 @@ from cluster.config.model import (
     Pool,
     is_buggy,
 )
-from cluster.config.selectors import LabelRequirement, NodeSelector
+from cluster.config.selectors import LabelRequirement, Selector
 from cluster.errors import ConfigError
 from cluster.objects import ConfigMap, ObjectMeta
 
@@ -85,11 +85,11 @@ def test_whole_schema() -> None:
         router_id=IPv4Address("198.18.0.9"),
         password="0123",
         node_selectors=(
-            NodeSelector(
+            Selector(
                 (("rack", "7"),),
                 (LabelRequirement("kubernetes.io/hostname", "NotIn", frozenset({"n1", "n2"})),),
             ),
-            NodeSelector((), (LabelRequirement("gpu", "Exists"),)),
+            Selector((), (LabelRequirement("gpu", "Exists"),)),
         ),
     )
 

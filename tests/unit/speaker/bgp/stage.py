@@ -6,7 +6,7 @@ from dataclasses import replace
 from ipaddress import IPv4Address, ip_network
 
 from announcer.bgp.outgoing import Outgoing, Terms
-from announcer.bgp.session import State, Told
+from announcer.bgp.session import RoutesSent, State
 from announcer.bgp.wire.prefixes import Family
 from cluster.config.model import Peer
 from speaker.announcer import JournalWrite
@@ -56,7 +56,7 @@ class Listener(PeerSession):
         self.outgoing.change(changes)
         list(self.outgoing.take_messages())
         if news := self.outgoing.take_news():
-            self.on_news(Told(news))
+            self.on_news(RoutesSent(news))
 
 
 class Stage:

@@ -11,7 +11,7 @@ from announcer.bgp.outgoing import GRACEFUL_SHUTDOWN, Route
 from announcer.bgp.session import Changed, State
 from announcer.bgp.wire.notification import Cease
 from cluster.config.model import BgpAdvertisement, Peer
-from cluster.config.selectors import LabelRequirement, NodeSelector
+from cluster.config.selectors import LabelRequirement, Selector
 from cluster.objects import Node, NodeSpec, ObjectMeta
 from speaker.announcements import ServiceAnnounced, ServiceWithdrawn
 from speaker.announcer import Announcer
@@ -71,7 +71,7 @@ def test_sessions_begin_once_all_is_decided():
 
 def test_a_batch_opens_and_closes_sessions_without_a_tick():
     stage = Stage(peers=())
-    edge = NodeSelector(match_expressions=(LabelRequirement("edge", "Exists"),))
+    edge = Selector(match_expressions=(LabelRequirement("edge", "Exists"),))
 
     def apply_batch():
         stage.bgp.apply_decisions(stage.decider.take(1.0))
@@ -102,7 +102,7 @@ def test_an_unchanged_session_goes_on_under_another_configuration():
 
 
 def test_a_peer_is_for_the_nodes_that_it_selects():
-    edge = NodeSelector(match_expressions=(LabelRequirement("edge", "Exists"),))
+    edge = Selector(match_expressions=(LabelRequirement("edge", "Exists"),))
     stage = Stage(peers=(replace(ONE, node_selectors=(edge,)),))
     assert stage.bgp.routers == {}
     stage.decider.set_node(labelled("n1", edge="yes"))

@@ -21,11 +21,11 @@ from speaker.bgp import peer as module
 def test_a_router_keeps_the_routes_unless_the_peer_is_removed(why, told, monkeypatch):
     said = []
 
-    class Peering:
+    class PeerConnection:
         def __init__(self, *args, **options):
             self.stop = said.append
 
-    monkeypatch.setattr(module, "Peering", Peering)
+    monkeypatch.setattr(module, "PeerConnection", PeerConnection)
     peer = Peer(64512, 64500, IPv4Address("198.18.0.1"))
     module.PeerSession(peer, "n1", rng=random.Random(1), on_news=said.append).stop(why)
     assert said == [told]

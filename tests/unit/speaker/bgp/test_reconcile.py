@@ -9,7 +9,7 @@ from structlog.testing import capture_logs
 
 from announcer.bgp.wire.notification import Cease, cease
 from cluster.config.model import Pool
-from cluster.config.selectors import LabelRequirement, NodeSelector
+from cluster.config.selectors import LabelRequirement, Selector
 from speaker.bgp import reconcile
 from speaker.bgp.peer import key_of
 from speaker.bgp.routes import Routes
@@ -73,7 +73,7 @@ def test_every_session_follows_its_next_hop_the_addresses_and_the_shutdown(node)
 
 
 def test_the_log_has_each_new_session_and_why_the_others_ended(node):
-    elsewhere = NodeSelector(match_expressions=(LabelRequirement("rack", "Exists"),))
+    elsewhere = Selector(match_expressions=(LabelRequirement("rack", "Exists"),))
     sourced = [replace(TWO, source_address=VIP + number) for number in range(2)]
     with capture_logs() as lines:
         node.sessions.reconcile([replace(ONE, node_selectors=(elsewhere,)), *sourced], {})

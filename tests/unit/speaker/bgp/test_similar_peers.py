@@ -112,7 +112,7 @@ class Node:
 
     def __init__(self, monkeypatch):
         self._connections = []
-        monkeypatch.setattr("speaker.bgp.peer.Peering", self._connect)
+        monkeypatch.setattr("speaker.bgp.peer.PeerConnection", self._connect)
         routes = Routes()
         routes.set_address(VIP, Pool("pool", advertisements=(BgpAdvertisement(peers=frozenset({"edge"})),)))
         self.sessions = reconcile.PeerSessions(

@@ -117,13 +117,13 @@ def test_a_shared_address_under_service_selectors_has_one_owner(prefix, app):
 def test_an_endpoint_counts_while_any_slice_calls_it_ready(policy, name):
     """As in MetalLB 0.16. A Pod that reuses the address of a finished one stands in two slices."""
     decider = decided(l2(), bgp(), policy=policy)
-    before = decider.owner(VIP), decider.everywhere(VIP)
+    before = decider.owner(VIP), decider.anycast_refusals(VIP)
     unready = piece("web", "n2", ready=False)
     decider.set_slice(replace(unready, metadata=replace(unready.metadata, name=name)))
     decider.take(1.0)
-    assert (decider.owner(VIP), decider.everywhere(VIP)) == before
+    assert (decider.owner(VIP), decider.anycast_refusals(VIP)) == before
     assert decider.owner(VIP) is not None
-    assert decider.everywhere(VIP)["n2"] is None
+    assert decider.anycast_refusals(VIP)["n2"] is None
 
 
 @pytest.mark.parametrize(("default", "spec", "sent"), [(0, "", 0), (100, "", 100), (100, "localPref: 5", 5)])
@@ -140,22 +140,22 @@ def test_the_only_node_with_a_peer_keeps_its_routes_in_maintenance():
     assert decider.table == {VIP}
     decider.set_node(racked("n2", "a"))
     decider.take(2.0)
-    assert (decider.table, decider.everywhere(VIP)["n1"]) == (set(), "nodeInMaintenance")
+    assert (decider.table, decider.anycast_refusals(VIP)["n1"]) == (set(), "nodeInMaintenance")
     decider.set_node(racked("n2", "b"))
     decider.take(3.0)
     assert decider.table == {VIP}
 
 
 def test_routes_come_from_selected_nodes_without_a_conflict():
-    assert decided(bgp(RACK)).everywhere(VIP) == {"n1": None, "n2": NONE, "n3": NONE}
+    assert decided(bgp(RACK)).anycast_refusals(VIP) == {"n1": None, "n2": NONE, "n3": NONE}
     decider = decided(bgp(RACK), bgp(f"localPref: 5, {WEB}", "b"))
-    assert decider.everywhere(VIP) == {"n1": "conflictingAdvertisements", "n2": None, "n3": None}
+    assert decider.anycast_refusals(VIP) == {"n1": "conflictingAdvertisements", "n2": None, "n3": None}
     assert [each.localpref for each in decider.advertised(VIP, "n2").bgp_advertisements] == [5]
 
 
 def test_two_path_lengths_for_one_route_are_a_conflict():
     decider = decided(bgp(RACK), bgp(f"asPathPrepend: 2, {WEB}", "b"))
-    assert decider.everywhere(VIP) == {"n1": "conflictingAdvertisements", "n2": None, "n3": None}
+    assert decider.anycast_refusals(VIP) == {"n1": "conflictingAdvertisements", "n2": None, "n3": None}
 
 
 @pytest.mark.parametrize(

@@ -122,12 +122,12 @@ def test_the_only_member_speaks_for_all_even_if_it_may_own_nothing():
     assert made.speaks_for_all("pools")
 
 
-def test_another_dialect_elects_again_for_a_service_that_has_not_changed():
+def test_another_algorithm_elects_again_for_a_service_that_has_not_changed():
     made = serve(cluster(), [LAN], LOCAL)
     first, second, _ = made.ranking(LAN).nodes
     serve(made, [LAN], LOCAL, on={first: ENDING, second: READY})
     assert made.owner(LAN) == second
-    made.set_dialect(Order.CURRENT, serving_alike=True, cause="metallbJoined")
+    made.set_algorithm(Order.CURRENT, serving_alike=True, cause="metallbJoined")
     assert [(each.owner, each.reason) for each in made.take(1.0).owner_changes] == [(first, "metallbJoined")]
 
 
@@ -164,4 +164,4 @@ def test_a_nodes_own_address_is_not_confused_with_others_of_the_same_service():
 
 
 def test_the_announcers_of_a_route_can_be_asked_for_some_nodes_only():
-    assert serve(cluster(), [WAN]).everywhere(WAN, {"n2", "unknown"}) == {"n2": None}
+    assert serve(cluster(), [WAN]).anycast_refusals(WAN, {"n2", "unknown"}) == {"n2": None}

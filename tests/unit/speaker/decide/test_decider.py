@@ -356,17 +356,17 @@ def test_many_members_count_a_few_at_a_time_and_never_give_more_than_they_will(
     assert {address: made.owner(address) for address in made.addresses()} == final
 
 
-def test_another_dialect_moves_addresses_with_its_cause_a_batch_at_a_time() -> None:
+def test_another_algorithm_moves_addresses_with_its_cause_a_batch_at_a_time() -> None:
     made = decider()
     by_service = decider()
-    by_service.set_dialect(Order.V09, serving_alike=False, cause="start")
+    by_service.set_algorithm(Order.V09, serving_alike=False, cause="start")
     for each in (made, by_service):
         for number in range(SERVICES_A_BATCH + 10):
             each.set_service(service(f"s{number}", str(ip_address("2001:2::") + number)))
             each.set_slice(piece(f"s{number}", *NODES))
         while each.pending:
             each.take(1.0)
-    made.set_dialect(Order.V09, serving_alike=False, cause="orderChanged")
+    made.set_algorithm(Order.V09, serving_alike=False, cause="orderChanged")
     batches = []
     while made.pending:
         batches.append(made.take(2.0).owner_changes)
@@ -375,7 +375,7 @@ def test_another_dialect_moves_addresses_with_its_cause_a_batch_at_a_time() -> N
     assert [made.owner(each) for each in made.addresses()] == [
         by_service.owner(each) for each in made.addresses()
     ]
-    made.set_dialect(Order.V09, serving_alike=False, cause="again")
+    made.set_algorithm(Order.V09, serving_alike=False, cause="again")
     assert not made.pending
 
 
@@ -495,7 +495,7 @@ def test_maintenance_moves_an_address_and_is_told_where_it_cannot() -> None:
     assert made.owner(VIP) == owner, "all have the label"
     (note,) = made.diagnose("default/web").notes
     assert "no other node can" in note
-    made.set_dialect(Order.CURRENT, serving_alike=False, maintenance=False, cause="memberJoined")
+    made.set_algorithm(Order.CURRENT, serving_alike=False, maintenance=False, cause="memberJoined")
     made.take(3.0)
     (note,) = made.diagnose("default/web").notes
     assert "does not know" in note
@@ -556,7 +556,7 @@ def test_under_policy_local_a_node_gets_the_address_when_its_data_path_knows_the
     made.set_slice(piece("web", third))
     made.take(16.0)
     assert made.owner(VIP) == third, "nobody else can"
-    made.set_dialect(Order.CURRENT, serving_alike=True, maintenance=False, cause="memberJoined")
+    made.set_algorithm(Order.CURRENT, serving_alike=True, maintenance=False, cause="memberJoined")
     made.set_slice(piece("web", first, third))
     made.take(17.0)
     assert made.owner(VIP) == first, "MetalLB's speakers do not wait"

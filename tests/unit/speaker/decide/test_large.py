@@ -35,5 +35,5 @@ def test_a_node_that_does_not_post_the_event_of_a_route_examines_few_others(monk
         return digest(*given)
 
     monkeypatch.setattr(order, "digest", note_and_hash)
-    assert decider.tells_of(offer) == 0
+    assert decider.announcers_to_report(offer) == 0
     assert 0 < len(hashed) < len(NODES) / 2

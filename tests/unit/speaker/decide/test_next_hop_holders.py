@@ -1,4 +1,4 @@
-"""Which node holds a floating next hop as peers, dialects and relay reports change."""
+"""Which node holds a floating next hop as peers, election algorithms and relay reports change."""
 
 from ipaddress import ip_address, ip_network
 
@@ -53,12 +53,12 @@ def test_a_node_stops_answering_for_a_next_hop_that_has_moved_away():
     assert made.take(1.0).table == set()
 
 
-def test_a_dialect_that_bars_the_holder_moves_its_next_hop():
+def test_an_algorithm_that_bars_the_holder_moves_its_next_hop():
     first, second, _ = ranked()
     made = cluster(WITH_HOP)
     made.set_member(first, frozenset({ip_network("198.18.9.0/24")}), "linkLost")
     settle(made)
-    made.set_dialect(Order.CURRENT, serving_alike=False, by_segment=False, cause="older")
+    made.set_algorithm(Order.CURRENT, serving_alike=False, by_segment=False, cause="older")
     changes = made.take(1.0).owner_changes
     assert [(each.ip, each.previous, each.owner, each.reason) for each in changes] == [
         (HOP, first, second, "older")
@@ -74,7 +74,7 @@ def test_all_next_hops_that_leave_the_configuration_are_given_up():
 
 def test_an_older_ring_is_no_complaint_without_next_hops():
     made = cluster()
-    made.set_dialect(Order.V09, serving_alike=False, cause="metallbJoined")
+    made.set_algorithm(Order.V09, serving_alike=False, cause="metallbJoined")
     settle(made)
     assert made.why_no_next_hops() == ""
 

@@ -63,7 +63,7 @@ def test_a_barred_node_counts_as_absent_only_under_the_order_that_ignores_node_o
     made.set_members(["n1", "n2"], "memberDead")
     settle(made)
     assert made.absent_nodes() == set()
-    made.set_dialect(Order.V09, serving_alike=False, cause="metallbJoined")
+    made.set_algorithm(Order.V09, serving_alike=False, cause="metallbJoined")
     assert made.absent_nodes() == {"n3"}
     made.remove_node("n3")
     assert made.absent_nodes() == set()

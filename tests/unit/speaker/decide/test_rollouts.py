@@ -105,7 +105,7 @@ def test_the_old_pod_does_not_stand_in_for_a_service_with_any_route(addresses, o
 
 def test_nobody_waits_in_a_ring_with_a_speaker_that_would_not():
     made = cluster(settle_s=2.0)
-    made.set_dialect(Order.CURRENT, serving_alike=False, maintenance=False, cause="older")
+    made.set_algorithm(Order.CURRENT, serving_alike=False, maintenance=False, cause="older")
     assert roll_out(made, [LAN]).owner(LAN) == "n1"
 
 

@@ -134,7 +134,7 @@ def test_a_second_address_that_nobody_announces_is_named():
 @pytest.mark.parametrize(("addresses", "told"), [([LAN, WAN], True), ([LAN], False), ([], False)])
 def test_unused_next_hops_are_mentioned_for_a_service_with_a_route(addresses, told):
     made = cluster(WITH_HOP)
-    made.set_dialect(Order.CURRENT, serving_alike=False, maintenance=False, cause="older")
+    made.set_algorithm(Order.CURRENT, serving_alike=False, maintenance=False, cause="older")
     serve(made, addresses)
     assert any("next hops are not used" in each for each in notes(made)) is told
 

@@ -79,10 +79,12 @@ def a_node_has_a_route_for_exactly_the_services_that_allow_it(cluster, address):
 def every_speaker_knows_which_nodes_have_a_route(cluster, address):
     able = cluster.able_for_any(address, "bgp")
     for decider in cluster.deciders.values():
-        assert {node for node, refusal in decider.everywhere(address).items() if refusal is None} == able
+        assert {
+            node for node, refusal in decider.anycast_refusals(address).items() if refusal is None
+        } == able
         assert decider.announcing(address, {}) == able
         assert decider.has_route(address) == bool(able)
-        assert decider.is_anyones(address) == bool(able or cluster.able_for_any(address, "layer2"))
+        assert decider.has_announcer(address) == bool(able or cluster.able_for_any(address, "layer2"))
 
 
 def its_routes_float_only_if_every_service_allows_that(cluster, address):

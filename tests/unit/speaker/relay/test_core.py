@@ -44,7 +44,7 @@ def test_a_group_is_the_start_of_the_ranking_for_both_addresses_of_a_service():
 
 def test_the_order_of_v09_is_followed():
     cluster = started(7, simulated=["n1"])
-    cluster["n1"].decider.set_dialect(Order.V09, serving_alike=False, cause="orderChanged")
+    cluster["n1"].decider.set_algorithm(Order.V09, serving_alike=False, cause="orderChanged")
     cluster.run(0)
     assert members(cluster) == cluster["n1"].decider.ranking(VIP).nodes[:4]
 

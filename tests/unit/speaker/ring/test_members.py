@@ -72,12 +72,12 @@ def test_a_speaker_does_not_run_on_a_node_that_kubernetes_does_not_hear() -> Non
 
 def test_one_line_a_peer_and_reason_in_its_interval() -> None:
     complaints = PeerComplaints(interval_s=60.0)
-    assert complaints.tell("198.18.0.12", "undecryptable", 1, 0.0) == 0
-    assert complaints.tell("198.18.0.12", "undecryptable", 1, 1.0) is None
-    assert complaints.tell("198.18.0.12", "undecryptable", 4, 59.0) is None
-    assert complaints.tell("198.18.0.12", "checksum", 1, 59.0) == 0
-    assert complaints.tell("198.18.0.13", "undecryptable", 1, 59.0) == 0
-    assert complaints.tell("198.18.0.12", "undecryptable", 1, 61.0) == 5
+    assert complaints.admit("198.18.0.12", "undecryptable", 1, 0.0) == 0
+    assert complaints.admit("198.18.0.12", "undecryptable", 1, 1.0) is None
+    assert complaints.admit("198.18.0.12", "undecryptable", 4, 59.0) is None
+    assert complaints.admit("198.18.0.12", "checksum", 1, 59.0) == 0
+    assert complaints.admit("198.18.0.13", "undecryptable", 1, 59.0) == 0
+    assert complaints.admit("198.18.0.12", "undecryptable", 1, 61.0) == 5
 
 
 def test_peers_cannot_grow_the_tables() -> None:
@@ -85,7 +85,7 @@ def test_peers_cannot_grow_the_tables() -> None:
     told: list[int | None] = []
     for number in range(10_000):
         complaints.count(f"peer-{number}", 1)
-        told.append(complaints.tell(f"peer-{number}", "undecryptable", 1, 0.0))
+        told.append(complaints.admit(f"peer-{number}", "undecryptable", 1, 0.0))
     assert len(complaints.totals) == PeerComplaints.MAX_LABELS + 1
     assert complaints.totals[PeerComplaints.OTHER] == 10_000 - PeerComplaints.MAX_LABELS
     assert sum(tell is not None for tell in told) == PeerComplaints.MAX_LOGGED, "as many lines at most"
