@@ -12,8 +12,6 @@ from tests.unit.pages import DOCS, GUIDE, PAGES, ROOT, anchors, headings, name, 
 
 FIGURES = DOCS / "figures"
 INTERNALS = DOCS / "internals"
-FORWARDING = "docs/migration-configmap.md"
-"""It only keeps a link of 0.1.0 alive."""
 SOURCES = [
     path
     for path in (*ROOT.glob("*.*"), ROOT / "Makefile", ROOT / "Dockerfile", *ROOT.glob("[a-z]*/**/*.*"))
@@ -43,7 +41,7 @@ def navigation(entry: str | list | dict) -> list[str]:
 def test_the_navigation_of_the_site_has_every_page_once() -> None:
     listed = navigation(tomllib.loads((ROOT / "zensical.toml").read_text())["project"]["nav"])
     decisions = [f"docs/decisions/{link}" for link in links(DOCS / "decisions" / "README.md")]
-    assert sorted([*listed, *decisions, FORWARDING]) == sorted(map(name, PAGES))
+    assert sorted([*listed, *decisions]) == sorted(map(name, PAGES))
 
 
 def test_the_index_of_limits_names_every_section_of_limits() -> None:
@@ -79,7 +77,7 @@ def test_the_index_of_the_reference_has_every_page() -> None:
     index = DOCS / "reference/README.md"
     listed = {(index.parent / link).resolve() for link in links(index)}
     pages = {*DOCS.glob("*.md"), *DOCS.glob("reference/*.md"), *FIGURES.glob("*.md")}
-    assert pages - listed == {index, ROOT / FORWARDING}
+    assert pages - listed == {index}
 
 
 def test_every_page_and_anchor_that_the_source_names_is_there() -> None:
