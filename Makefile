@@ -23,8 +23,8 @@ why.rootless = recent kernels refuse the relay's rules without the machine's roo
 why.refused  = network namespaces are refused here
 why.other    = the lab needs Linux
 way.rootless = $(if $(IS_ROOT),Use a VM or a container that is not rootless,Run make with sudo)
-way.refused  = $(if $(IS_ROOT),Start the container,Run make with sudo$(comma) or start a container) with docker run --privileged (docs/try.md)
-way.other    = Use a Linux VM, or start a container with docker run --privileged (docs/try.md)
+way.refused  = $(if $(IS_ROOT),Start the container,Run make with sudo$(comma) or start a container) with docker run --privileged (docs/reference/try.md)
+way.other    = Use a Linux VM, or start a container with docker run --privileged (docs/reference/try.md)
 
 # When root works in another user's checkout, that user gets the generated files.
 ifneq ($(and $(IS_ROOT),$(shell [ -O . ] || echo foreign)),)
@@ -187,7 +187,7 @@ PARTS ?= $(foreach stage,$(STAGES),"test STAGES=$(stage) SLOW=all") test-newest 
 test-all:  ## every test, with the slow ones (hours)
 	@$(PYTHON) -m tools.run_parts $(PARTS)
 
-generate: $(STAMP)  ## rewrite the CRDs, docs/cli.md and other generated files
+generate: $(STAMP)  ## rewrite the CRDs, docs/reference/cli.md and other generated files
 	$(BIN)/python -m tools.generate
 
 lint: $(STAMP)  ## ruff, mypy --strict and the import contracts

@@ -53,7 +53,7 @@ REMOVED: Final = {
     "other_services": "`make test ARGS=tests/unit/cluster/services` checks which EndpointSlices a speaker keeps",
     "status": "`make bench ARGS=scale` times `vipring status` in large clusters",
 }
-"""The checks of earlier releases, and what comes closest to each. docs/compatibility.md has their last results."""
+"""The checks of earlier releases, and what comes closest to each."""
 _SELF_RECORDING: Final = ("compare", "visitors", "scale")
 """These keep a directory of results. Each other part writes the file that `--json` names."""
 _SAMPLE_S = 5.0

@@ -241,7 +241,7 @@ class Demo:
         await until("the relay does not find its neighbours", decided, 30)
         relay = next((one for one in relays if one.state != "active"), relays[0])
         if relay.state == "active":
-            self._say("the relay is active on every node (docs/relay.md)")
+            self._say("the relay is active on every node (docs/reference/relay.md)")
         elif self._leaves_out(relay):
             self._say("the relay needs root here, so the demo shows only how the address moves")
         else:

@@ -41,5 +41,6 @@ def in_words(error: str, below: str = "") -> str:
     if found := _FIELD.fullmatch(what):
         if found[1] == "missing required":
             return f"{path}.{found[2]}: is missing"
-        return f"{path}: unknown field {quoted(found[2], only_ascii=True)}: docs/resources-fields.md lists all fields"
+        name = quoted(found[2], only_ascii=True)
+        return f"{path}: unknown field {name}: docs/reference/resources-fields.md lists all fields"
     return shown(error)

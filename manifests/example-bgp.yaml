@@ -1,4 +1,4 @@
-# A BGP router and a pool in the legacy ConfigMap (docs/configmap.md). docs/bgp.md shows the same with resources.
+# A BGP router and a pool in the legacy ConfigMap (docs/reference/configmap.md). docs/reference/bgp.md shows the same with resources.
 # The addresses can come from any free range.
 apiVersion: v1
 kind: ConfigMap

@@ -1,4 +1,4 @@
-# The legacy ConfigMap (docs/configmap.md). New installations use example-resources.yaml instead: do not apply both.
+# The legacy ConfigMap (docs/reference/configmap.md). New installations use example-resources.yaml instead: do not apply both.
 # Replace the range with free addresses from the subnet of your nodes.
 apiVersion: v1
 kind: ConfigMap

@@ -1,5 +1,5 @@
 # An address pool, announced by ARP. Replace the range with free addresses from the subnet of your nodes.
-# Apply crds.yaml first. docs/resources.md describes all resources.
+# Apply crds.yaml first. docs/reference/resources.md describes all resources.
 apiVersion: metallb.io/v1beta1
 kind: IPAddressPool
 metadata:

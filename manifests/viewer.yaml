@@ -1,6 +1,6 @@
 # Roles for people who only look: `vipring status`, `doctor`, `forecast`, `explain`, `timeline`, `members`, `peers`, `ui` and `plan --live`.
 # If the speakers run in another namespace, replace it in the Role at the end.
-# Bind both to a user or group, as docs/commands.md shows. They grant no Secret, but a password in a BGPPeer or ConfigMap is readable.
+# Bind both to a user or group, as docs/reference/commands.md shows. They grant no Secret, but a password in a BGPPeer or ConfigMap is readable.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -313,7 +313,7 @@ spec:
           seccompProfile: {type: RuntimeDefault}
           capabilities:
             drop: [ALL]
-            # NET_ADMIN is for the relay's nftables rules (docs/relay.md). The speaker also works without it.
+            # NET_ADMIN is for the relay's nftables rules (docs/reference/relay.md). The speaker also works without it.
             add: [NET_ADMIN, NET_RAW]
         volumeMounts:
         - {name: memberlist, mountPath: /etc/ml_secret_key, readOnly: true}

@@ -417,13 +417,15 @@ def build(source: str, archives: Mapping[str, Path]) -> None:
 def _become_root_of_a_user_namespace() -> None:
     """An ordinary user builds inside a user namespace, which buildah makes. Does not return there."""
     if sys.platform != "linux":
-        raise BuildError("buildah needs Linux; build with Docker instead: see docs/install.md#with-docker")
+        raise BuildError(
+            "buildah needs Linux; build with Docker instead: see docs/reference/install.md#with-docker"
+        )
     if os.geteuid() == 0:
         return
     if shutil.which("buildah") is None or shutil.which("newuidmap") is None:
         raise BuildError(
             "missing programs; install them with: sudo apt-get install buildah uidmap. "
-            "Or build with Docker: see docs/install.md#with-docker"
+            "Or build with Docker: see docs/reference/install.md#with-docker"
         )
     os.execvp("buildah", ["buildah", "unshare", sys.executable, *sys.orig_argv[1:]])
 

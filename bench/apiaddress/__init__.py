@@ -1,1 +1,1 @@
-"""Measures the API servers' address beside one of keepalived, under real kubelets (docs/api-address.md)."""
+"""Measures the API servers' address beside one of keepalived, under real kubelets (docs/reference/api-address.md)."""

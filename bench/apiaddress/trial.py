@@ -37,7 +37,7 @@ ADDRESS: Final = "198.18.1.7"
 """Its election ranks the servers in the order of their names, as keepalived's priorities do."""
 VALUES: Final = ("--set=reporter.enabled=true", f"--set=apiServer.address={ADDRESS}")
 WITHIN_S: Final = 240.0
-_PAGE: Final = ROOT / "docs" / "api-address.md"
+_PAGE: Final = ROOT / "docs" / "reference/api-address.md"
 _PAGES_ADDRESS: Final = "192.168.1.10"
 _PER_S: Final = 4
 _CALM_S: Final = 5.0

@@ -25,7 +25,7 @@ class Measured(msgspec.Struct, frozen=True):
 
     @property
     def seconds(self) -> float:
-        """The outage, as docs/forecast.md defines it."""
+        """The outage, as docs/reference/forecast.md defines it."""
         return site_outage_s(self.outage) if self.site else self.outage.seconds
 
     @property

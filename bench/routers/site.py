@@ -1,4 +1,7 @@
-"""Three nodes behind FRR and BIRD at once, as docs/bgp.md configures them, and a client that asks through each."""
+"""Three nodes behind FRR and BIRD at once, and a client that asks through each.
+
+The routers are configured as in docs/reference/bgp.md.
+"""
 
 import contextlib
 import itertools

@@ -14,7 +14,7 @@ _BACK: Final = (
     "kubectl get pods -n metallb-system -o name | diff pods -",
 )
 WAYS: Final = {
-    # docs/helm.md, with frr-k8s
+    # docs/reference/helm.md, with frr-k8s
     "helm": {
         "there": (
             'vipring migrate --keep-helm --dry-run --image $IMAGE 2>&1 | tee /dev/stderr | grep -qe "needs $ASKED$"',
@@ -25,9 +25,9 @@ WAYS: Final = {
         ),
         "back": _BACK,
     },
-    # docs/helm.md, in FRR mode
+    # docs/reference/helm.md, in FRR mode
     "upgrade": {"there": ("vipring migrate --dry-run --image $IMAGE", _UPGRADE, _ROLLOUT), "back": _BACK},
-    # docs/migration.md
+    # docs/reference/migration.md
     "migrate": {
         "there": ("vipring migrate --dry-run --image $IMAGE", "vipring migrate --image $IMAGE --yes"),
         "back": ("vipring migrate --back --yes",),

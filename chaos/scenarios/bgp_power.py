@@ -25,7 +25,7 @@ HOLD_S: Final = 9
 """The shortest practical hold time. Keepalives are due every 3 s, and a busy router may send them late."""
 
 _KEPT_S: Final = 20.0
-"""Routers keep a restarting speaker's routes for this long (docs/bgp.md)."""
+"""Routers keep a restarting speaker's routes for this long (docs/reference/bgp.md)."""
 _CLOSED_WITHIN_S: Final = 5.0
 
 

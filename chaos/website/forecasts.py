@@ -25,7 +25,7 @@ LIMITS_S: Final = {
     "15m": 900,
     "untilRepair": math.inf,
 }
-"""The classes, as docs/forecast.md defines them."""
+"""The classes, as docs/reference/forecast.md defines them."""
 _ATTEMPTS: Final = 3
 
 

@@ -244,7 +244,7 @@ class BfdProfile:
 
 @dataclass(frozen=True, slots=True)
 class NextHops:
-    """Spare addresses that serve as BGP next hops, and move to another node when one dies (docs/bgp.md).
+    """Spare addresses that serve as BGP next hops, and move to another node when one dies (docs/reference/bgp.md).
 
     `network` is their subnet, which routers and nodes share.
     """

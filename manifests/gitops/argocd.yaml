@@ -1,4 +1,4 @@
-# Moves an Application of MetalLB's chart to vipring (docs/gitops.md).
+# Moves an Application of MetalLB's chart to vipring (docs/reference/gitops.md).
 # Add this Secret, with `username` and `password` if the registry needs them. In your Application, change only the marked lines.
 apiVersion: v1
 kind: Secret
@@ -28,7 +28,7 @@ spec:
     helm:
       releaseName: metallb
       valuesObject:
-        # The reporter needs Kubernetes 1.30, and may write to Pods (docs/install.md#the-reporter).
+        # The reporter needs Kubernetes 1.30, and may write to Pods (docs/reference/install.md#the-reporter).
         reporter: {enabled: true}    # changed
         speaker:
           logLevel: warn

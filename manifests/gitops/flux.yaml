@@ -1,4 +1,4 @@
-# Moves a HelmRelease of MetalLB to vipring (docs/gitops.md).
+# Moves a HelmRelease of MetalLB to vipring (docs/reference/gitops.md).
 # Add this source, and keep MetalLB's for the way back. In your HelmRelease, change only the marked lines.
 apiVersion: source.toolkit.fluxcd.io/v1
 kind: HelmRepository
@@ -27,7 +27,7 @@ spec:
         kind: HelmRepository
         name: vipring    # changed
   values:
-    # The reporter needs Kubernetes 1.30, and may write to Pods (docs/install.md#the-reporter).
+    # The reporter needs Kubernetes 1.30, and may write to Pods (docs/reference/install.md#the-reporter).
     reporter: {enabled: true}    # changed
     speaker:
       logLevel: warn

@@ -21,7 +21,7 @@ from announcer.bgp.session import Changed, State
 from announcer.bgp.wire.notification import Cease, cease
 from cluster.address import Address
 
-PAGE: Final = "docs/bgp.md"
+PAGE: Final = "docs/reference/bgp.md"
 SEEN: Final = f"another BGP speaker on this node is connected to the peer from the same address, see {PAGE}"
 SUSPECTED: Final = f"another connection from this node's address seems to have the session, see {PAGE}"
 

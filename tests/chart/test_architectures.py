@@ -45,7 +45,7 @@ def test_every_part_counts_for_the_move_and_none_for_an_upgrade(each_helm: Helm)
 
 def test_the_values_keep_the_pods_off_and_the_hook_prefers_a_node_with_an_image(helm: Helm) -> None:
     (block,) = re.findall(
-        r"```yaml\n(.*?)```", (MANIFESTS.parent / "docs/migration.md").read_text(), re.DOTALL
+        r"```yaml\n(.*?)```", (MANIFESTS.parent / "docs/reference/migration.md").read_text(), re.DOTALL
     )
     values = {"speaker": {"nodeSelector": {LABEL: "amd64"}}, "controller": yaml.safe_load(block)}
     _, pod, chart = rendered(helm, values)

@@ -153,7 +153,9 @@ def test_the_guides_chart_for_a_move_has_metallbs_defaults(helm: Helm, prefix: s
 
 
 def test_the_page_shows_lines_of_the_flux_example() -> None:
-    (diff,) = re.findall(r"```diff\n(.*?)```", (MANIFESTS.parent / "docs/gitops.md").read_text(), re.DOTALL)
+    (diff,) = re.findall(
+        r"```diff\n(.*?)```", (MANIFESTS.parent / "docs/reference/gitops.md").read_text(), re.DOTALL
+    )
     after = "".join(line[1:] for line in diff.splitlines(keepends=True) if not line.startswith("-"))
     release = objects((GITOPS / "flux.yaml").read_text())["HelmRelease/metallb"]
     assert yaml.safe_load(after) == {"chart": release["spec"]["chart"]}

@@ -68,7 +68,7 @@ def test_the_alerts_have_metallbs_names_and_use_metrics_that_exist(helm: Helm) -
         "Mine",
     ]
     # tests/unit/test_manual.py compares this page with the programs.
-    exported = re.findall(r"`(metallb_\w+)", (MANIFESTS.parent / "docs" / "metrics.md").read_text())
+    exported = re.findall(r"`(metallb_\w+)", (MANIFESTS.parent / "docs" / "reference/metrics.md").read_text())
     used = set(re.findall(r"metallb_\w+", " ".join(found.values())))
     assert len(used) == 5
     assert used <= set(exported)

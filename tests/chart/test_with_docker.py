@@ -1,4 +1,4 @@
-"""The Helm commands of docs/install.md#with-docker. The charts are pushed from an imitated Windows."""
+"""The Helm commands of docs/reference/install.md#with-docker. The charts are pushed from an imitated Windows."""
 
 import re
 import shlex
@@ -14,7 +14,9 @@ from tools.publish import CHARTS
 from vipring import __version__
 
 ROOT = MANIFESTS.parent
-SECTION = (ROOT / "docs/install.md").read_text().partition("### With Docker")[2].partition("\n##")[0]
+SECTION = (
+    (ROOT / "docs/reference/install.md").read_text().partition("### With Docker")[2].partition("\n##")[0]
+)
 
 
 def arguments(program: str, prefix: str) -> list[str]:

@@ -1,4 +1,4 @@
-"""The BGP sessions of a speaker, as a program. Its argument is the resources of docs/bgp.md."""
+"""The BGP sessions of a speaker, as a program. Its argument is the resources of docs/reference/bgp.md."""
 
 import sys
 from functools import partial

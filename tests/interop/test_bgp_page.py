@@ -1,4 +1,4 @@
-"""The router configurations and resources of docs/bgp.md, with real routers and the speaker's own sessions."""
+"""The router configurations and resources of docs/reference/bgp.md, with real routers and a speaker's sessions."""
 
 import contextlib
 import subprocess

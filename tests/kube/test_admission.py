@@ -27,7 +27,9 @@ from vipring.migrate.workloads import is_ready
 
 pytestmark = [pytest.mark.slow(seconds=90), pytest.mark.timeout(600)]
 
-SMALL, WITHOUT_LOOKUP = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/helm.md").read_text(), re.DOTALL)
+SMALL, WITHOUT_LOOKUP = re.findall(
+    r"```yaml\n(.*?)```", (ROOT / "docs/reference/helm.md").read_text(), re.DOTALL
+)
 REPORTER = "--set=reporter.enabled=true"
 SUGGESTION = "only with the reporter"
 WITHOUT_THE_CHECK = "f25a5dcb"

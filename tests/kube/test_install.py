@@ -116,7 +116,9 @@ def rights() -> list[Right]:
 
 
 def manual_commands() -> str:
-    page = "".join((ROOT / "docs" / name).read_text() for name in ("install.md", "guide/first-service.md"))
+    page = "".join(
+        (ROOT / "docs" / name).read_text() for name in ("reference/install.md", "guide/first-service.md")
+    )
     blocks = re.findall(r"<!-- tested: manifests -->\n```(?:sh)?\n(.*?)```", page, re.DOTALL)
     # The lab has no controller that reports a Deployment's rollout.
     return "\n".join(re.findall(r"^kubectl (?!rollout status).*", "".join(blocks), re.MULTILINE))

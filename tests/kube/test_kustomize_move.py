@@ -1,4 +1,4 @@
-"""From MetalLB's config/native to manifests/gitops/kustomize and back, as docs/gitops.md says.
+"""From MetalLB's config/native to manifests/gitops/kustomize and back, as docs/reference/gitops.md says.
 
 The API server has no nodes.
 """

@@ -26,7 +26,7 @@ from vipring.cli import app
 HOME = "123"
 """A namespace that YAML takes for a number."""
 IMAGE = "registry.example/team/vipring:v9"
-PAGE = (ROOT / "docs" / "install.md").read_text()
+PAGE = (ROOT / "docs" / "reference/install.md").read_text()
 
 
 @pytest.fixture(scope="module")

@@ -335,7 +335,7 @@ KUBELETS = LabSettings(kubernetes="real", kubelet=True)
 
 
 def registries_block(word: str) -> str:
-    blocks = (ROOT / "docs/registries.md").read_text().split("```")[1::2]
+    blocks = (ROOT / "docs/reference/registries.md").read_text().split("```")[1::2]
     (found,) = (block.partition("\n")[2] for block in blocks if word in block)
     return found
 

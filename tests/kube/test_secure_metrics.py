@@ -45,7 +45,7 @@ spec:
 
 def follow_the_manual(kubectl):
     """Runs the example for a monitor of one's own. Returns the account of the Secret that its `authorization` names."""
-    page = (ROOT / "docs/metrics.md").read_text()
+    page = (ROOT / "docs/reference/metrics.md").read_text()
     for command in re.findall(r"^kubectl (create .*)", page, re.MULTILINE):
         kubectl(*command.split())
     secret, endpoint = (re.search(f"```{kind}\n(.*?)```", page, re.DOTALL)[1] for kind in ("yaml", "text"))

@@ -27,7 +27,7 @@ def test_a_viewer_is_refused_nothing_that_the_commands_read_and_changes_nothing(
     template["spec"]["nodeName"] = "n1"
     kubectl("create", "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "Pod", **template}))
     kubectl("create", "ingress", "shop", "--rule=shop.example.com/=shop:80")
-    page = (ROOT / "docs/commands.md").read_text()
+    page = (ROOT / "docs/reference/commands.md").read_text()
     for line in re.findall(r"^kubectl (create .*)--group=ops", page, re.MULTILINE):
         kubectl(*shlex.split(line), f"--serviceaccount={NAMESPACE}:viewer")
     kubeconfig = installed.write_kubeconfig(NAMESPACE, "viewer")

@@ -22,7 +22,7 @@ pytestmark = pytest.mark.timeout(120)
 PEER = {"peer-address": ROUTER, "peer-asn": ROUTER_ASN, "my-asn": NODE_ASN}
 ONLY_N1 = {"node-selectors": [{"match-labels": {"kubernetes.io/hostname": "n1"}}]}
 SPEAKER_ASN = 64513
-PAGE = Path(__file__).parents[2] / "docs/bgp-peers.md"
+PAGE = Path(__file__).parents[2] / "docs/reference/bgp-peers.md"
 
 
 @pytest.fixture(scope="module")
@@ -108,7 +108,7 @@ async def test_another_source_address_has_a_session_of_its_own(lab: Lab, bird) -
 
 
 async def test_the_nodes_own_bird_passes_the_routes_on(lab: Lab, bird) -> None:
-    """With the lines of docs/bgp-peers.md."""
+    """With the lines of docs/reference/bgp-peers.md."""
     snippet = re.findall(r"^```bird\n(.*?)^```", PAGE.read_text(), re.DOTALL | re.MULTILINE)[-1]
     await configure(lab, {"peer-address": "127.0.0.1", "peer-asn": NODE_ASN, "my-asn": SPEAKER_ASN})
     await bird(snippet.replace("64501", str(NODE_ASN)).replace("64500", str(SPEAKER_ASN)))

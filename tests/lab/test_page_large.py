@@ -271,10 +271,10 @@ async def test_a_long_remedy_fits_and_links_to_the_manual_and_a_full_pool_says_s
     )
     finding = replace(
         document.findings[0],
-        cause='the pool "my docs/relay.md" is unknown, like http://a.test/docs/relay.md and ` this',
+        cause='the pool "my docs/reference/relay.md" is unknown, like http://a.test/docs/reference/relay.md and ` this',
         remedy=(
             f"Add the pool to an advertisement: `{command}`. "
-            "For a routed pool, create a BGPAdvertisement (docs/bgp.md)."
+            "For a routed pool, create a BGPAdvertisement (docs/reference/bgp.md)."
         ),
     )
     pools = [PoolRow(name=f"pool-{used}", used=used, capacity=7, services=used) for used in range(8)]
@@ -282,7 +282,7 @@ async def test_a_long_remedy_fits_and_links_to_the_manual_and_a_full_pool_says_s
     async with showing(browser, replace(document, findings=(finding,), pools=pools), timeline) as (page, _):
         await expect(page.locator("#pools li").first).to_have_text("pool-7full7 of 7 used")
         await expect(page.locator("#pools .state")).to_have_count(1)
-        await expect(page.locator(".finding a")).to_have_text(["docs/bgp.md", finding.manual])
+        await expect(page.locator(".finding a")).to_have_text(["docs/reference/bgp.md", finding.manual])
         await expect(page.locator(".finding dd").first).to_have_text(finding.cause)
         await screenshots(page, "remedy")
         await page.set_viewport_size(NARROW)

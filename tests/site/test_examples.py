@@ -37,30 +37,33 @@ from tools.generate.commands import PARSERS, ROOT_COMMAND
 from vipring.cli import app
 
 ELSEWHERE = {
-    ("docs/bgp.md", "frr"): "tests/interop/test_bgp_page.py",
-    ("docs/bgp.md", "bird"): "tests/interop/test_bgp_page.py",
-    ("docs/bgp-peers.md", "bird"): "tests/lab/test_bgp_beside.py",
-    ("docs/gitops.md", "diff"): "tests/chart/test_gitops.py",
-    ("docs/install.md", "yaml"): "tests/kube/test_manifests.py",
-    ("docs/metrics.md", "yaml"): "tests/kube/test_secure_metrics.py",
-    ("docs/migration.md", "yaml"): "tests/chart/test_architectures.py",
-    ("docs/helm.md", "yaml"): "tests/kube/test_admission.py",
+    ("docs/reference/bgp.md", "frr"): "tests/interop/test_bgp_page.py",
+    ("docs/reference/bgp.md", "bird"): "tests/interop/test_bgp_page.py",
+    ("docs/reference/bgp-peers.md", "bird"): "tests/lab/test_bgp_beside.py",
+    ("docs/reference/gitops.md", "diff"): "tests/chart/test_gitops.py",
+    ("docs/reference/install.md", "yaml"): "tests/kube/test_manifests.py",
+    ("docs/reference/metrics.md", "yaml"): "tests/kube/test_secure_metrics.py",
+    ("docs/reference/migration.md", "yaml"): "tests/chart/test_architectures.py",
+    ("docs/reference/helm.md", "yaml"): "tests/kube/test_admission.py",
     ("docs/guide/websites.md", "yaml"): "tests/kube/test_reporter_install.py",
-    ("docs/registries.md", "toml"): "tests/kube/test_published.py",
-    ("docs/python.md", "python"): "tests/unit/gossip/test_example.py",
+    ("docs/reference/registries.md", "toml"): "tests/kube/test_published.py",
+    ("docs/reference/python.md", "python"): "tests/unit/gossip/test_example.py",
     **{
         (page, "yaml"): "tests/unit/test_examples.py"
         for page in (
-            "docs/api-address.md",
+            "docs/reference/api-address.md",
             "docs/guide/first-service.md",
             "docs/guide/services.md",
-            *(f"docs/{n}.md" for n in ("bgp", "bgp-peers", "configmap", "layer2", "resources", "services")),
+            *(
+                f"docs/reference/{n}.md"
+                for n in ("bgp", "bgp-peers", "configmap", "layer2", "resources", "services")
+            ),
         )
     },
 }
 """By page and language."""
 SIMULATION, MONITORING = "docs/internals/simulation.md", "manifests/monitoring/README.md"
-LARGE_CLUSTERS = "docs/large-clusters.md"
+LARGE_CLUSTERS = "docs/reference/large-clusters.md"
 NO_EXAMPLES = ("text", "mermaid")
 SHELL = ("", "sh", "console")
 BLOCK = re.compile(r"^ *```(\w*)\n(.*?)^ *```", re.DOTALL | re.MULTILINE)

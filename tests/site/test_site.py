@@ -91,10 +91,10 @@ def test_no_page_loads_a_file_of_another_site(site: Path) -> None:
 @pytest.mark.parametrize(
     ("word", "right"),
     [
-        ("drain", "docs/operate/"),
-        ("Talos", "docs/compatibility/"),
-        ("strictARP", "docs/compatibility/"),
-        ("pending", "docs/trouble/"),
+        ("drain", "docs/reference/operate/"),
+        ("Talos", "docs/reference/compatibility/"),
+        ("strictARP", "docs/reference/compatibility/"),
+        ("pending", "docs/reference/trouble/"),
     ],
 )
 async def test_the_first_three_hits_include_the_right_page(browser, url: str, word: str, right: str) -> None:
@@ -119,7 +119,10 @@ async def test_every_diagram_is_drawn(browser, url: str, source: Path) -> None:
         await screenshots(page, f"site-{source.stem}")
 
 
-@pytest.mark.parametrize("source", ["README.md", "docs/services.md", "docs/cli.md", "docs/limits.md"])
+@pytest.mark.parametrize(
+    "source",
+    ["README.md", "docs/reference/services.md", "docs/reference/cli.md", "docs/reference/limits/README.md"],
+)
 async def test_a_page_fits_a_phone(browser, url: str, source: str) -> None:
     async with tab(browser, url) as page:
         await page.set_viewport_size(NARROW)

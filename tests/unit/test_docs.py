@@ -51,7 +51,7 @@ def test_the_index_of_limits_names_every_section_of_limits() -> None:
         for anchor in anchors(page)
         if not anchor.startswith("rare-limits")
     }
-    common = DOCS / "limits-connections.md"
+    common = DOCS / "reference/limits/connections.md"
     sections |= {
         f"{common.name}#{heading.lower().replace(' ', '-')}"
         for heading in re.findall(r"^## (.+)", common.read_text(), re.MULTILINE)

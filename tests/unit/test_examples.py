@@ -18,7 +18,7 @@ from vipring.plan.planner import plan
 
 ROOT = Path(__file__).resolve().parents[2]
 MANIFESTS = ROOT / "manifests"
-RESOURCES = ROOT / "docs" / "resources.md"
+RESOURCES = ROOT / "docs" / "reference/resources.md"
 
 
 def examples(page):
@@ -47,7 +47,7 @@ CONFIGURATIONS = {
 def test_plan_accepts_the_examples_without_a_remark(name):
     text = CONFIGURATIONS[name]
     if not kinds(text) & {"ConfigMap", "IPAddressPool"}:  # A peer alone needs a pool to go with.
-        text += "---\n" + EXAMPLES["bgp.md"]
+        text += "---\n" + EXAMPLES["reference/bgp.md"]
     result = CliRunner().invoke(app, ["plan", "-f", "-", "--json"], input=text)
     assert result.exit_code == 0, result.output
     planned = json.loads(result.stdout)
@@ -58,7 +58,7 @@ def test_plan_accepts_the_examples_without_a_remark(name):
 
 
 SERVICES = re.findall(
-    r"<!-- tested: (.+) -->\n```yaml\n((?s:.*?))```", (ROOT / "docs/services.md").read_text()
+    r"<!-- tested: (.+) -->\n```yaml\n((?s:.*?))```", (ROOT / "docs/reference/services.md").read_text()
 )
 
 

@@ -22,8 +22,8 @@ def test_no_generated_file_is_stale():
 
 def test_a_changed_source_and_a_missing_file_are_written(tmp_path):
     shutil.copytree(ROOT / "manifests", tmp_path / "manifests")
-    (tmp_path / "docs").mkdir()
-    shutil.copy(ROOT / "docs/trouble.md", tmp_path / "docs")
+    (tmp_path / "docs/reference").mkdir(parents=True)
+    shutil.copy(ROOT / "docs/reference/trouble.md", tmp_path / "docs/reference")
     (tmp_path / chart.VALUES).write_text(with_speaker_value("trial: true"))
     reporter = tmp_path / "manifests/reporter.yaml"
     reporter.write_text(reporter.read_text().replace("failurePolicy: Fail", "failurePolicy: Ignore"))
@@ -31,7 +31,7 @@ def test_a_changed_source_and_a_missing_file_are_written(tmp_path):
         f"manifests/chart/{name}"
         for name in ("values.schema.json", "files/defaults.yaml", "files/policies.yaml")
     )
-    assert {"docs/cli.md", schema, defaults, policies} <= set(write_stale(tmp_path))
+    assert {"docs/reference/cli.md", schema, defaults, policies} <= set(write_stale(tmp_path))
     assert not stale(tmp_path)
     speaker = json.loads((tmp_path / schema).read_text())["properties"]["speaker"]
     assert speaker["properties"]["trial"] == {"$ref": "#/definitions/boolean"}

@@ -101,13 +101,15 @@ def compare(page: str, name: str, source: Iterable[str]) -> None:
 
 def test_every_log_event_is_explained() -> None:
     found = log_lines()
-    compare("logs.md", "log events", found.events)
-    compare("logs.md", "operations", found.operations)
+    compare("reference/logs.md", "log events", found.events)
+    compare("reference/logs.md", "operations", found.operations)
 
 
 def test_every_kubernetes_event_is_explained_with_its_type() -> None:
-    compare("events.md", "events", {reason for reason, _ in kubernetes_events()})
-    assert {(row[0].strip("`"), row[1]) for row in rows("events.md", "events")} == kubernetes_events()
+    compare("reference/events.md", "events", {reason for reason, _ in kubernetes_events()})
+    assert {
+        (row[0].strip("`"), row[1]) for row in rows("reference/events.md", "events")
+    } == kubernetes_events()
 
 
 def test_every_metric_is_explained_with_its_labels() -> None:
@@ -122,13 +124,15 @@ def test_every_metric_is_explained_with_its_labels() -> None:
     )
     reporter = reporter_registry(ReporterCore("n1", port=7472, rng=random.Random(1), wall=str))
     compare(
-        "metrics.md", "metrics", {*shown, *routers, *metrics(relay), *metrics(controller), *metrics(reporter)}
+        "reference/metrics.md",
+        "metrics",
+        {*shown, *routers, *metrics(relay), *metrics(controller), *metrics(reporter)},
     )
 
 
 def test_every_reason_not_to_be_ready_is_explained() -> None:
-    compare("http.md", "readiness", readiness())
+    compare("reference/http.md", "readiness", readiness())
 
 
 def test_every_reason_not_to_announce_is_explained() -> None:
-    compare("trouble.md", "exclusions", Reason)
+    compare("reference/trouble.md", "exclusions", Reason)

@@ -212,7 +212,7 @@ def test_the_form_for_bug_reports_agrees_with_the_manual():
     note, *fields = form["body"]
     (bundle,) = (field["attributes"]["description"] for field in fields if field["id"] == "bundle")
     (command,) = re.findall(r"`(vipring doctor --.*?)`", bundle)
-    assert command in (ROOT / "docs/status.md").read_text().splitlines()
+    assert command in (ROOT / "docs/reference/status.md").read_text().splitlines()
     way = "**Report a vulnerability**"
     assert way in note["attributes"]["value"]
     assert way in (ROOT / "SECURITY.md").read_text()

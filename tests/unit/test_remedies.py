@@ -88,7 +88,7 @@ def test_a_remedy_with_long_names_fits_into_an_event_beside_its_cause():
 
 
 def test_the_manual_has_every_remedy():
-    page = (DOCS / "trouble.md").read_text()
+    page = (DOCS / "reference/trouble.md").read_text()
     assert set(TABLES.values()) == set(Remedy.__subclasses__())
     assert [each for each in EVERY if Advice(each).text not in page] == []
 

@@ -1,4 +1,4 @@
-"""Builds docs/cli.md, which lists the commands and flags as the code defines them."""
+"""Builds docs/reference/cli.md, which lists the commands and flags as the code defines them."""
 
 from __future__ import annotations
 

@@ -21,7 +21,7 @@ def generated(root: Path) -> dict[str, str]:
     values = read(chart.VALUES)
     definitions = crds.text()
     return {
-        "docs/cli.md": cli_page.text(),
+        "docs/reference/cli.md": cli_page.text(),
         remedies.PAGE: remedies.filled(read(remedies.PAGE)),
         "manifests/crds.yaml": definitions,
         "manifests/chart/values.schema.json": chart.schema(values),

@@ -1,4 +1,4 @@
-"""Writes the tables of remedies into docs/trouble.md, between the page's markers."""
+"""Writes the tables of remedies into docs/reference/trouble.md, between the page's markers."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from cluster.remedies.announcement import Announcement, Owner, Placement
 from cluster.remedies.pods import Start
 from cluster.remedies.sessions import Session
 
-PAGE: Final = "docs/trouble.md"
+PAGE: Final = "docs/reference/trouble.md"
 TABLES: Final[dict[str, type[Remedy]]] = {
     each.__name__: each for each in (Allocation, Announcement, Owner, Placement, Session, Start)
 }

@@ -23,7 +23,7 @@ def refusal() -> str:
         return (
             f"Unix sockets are refused ({error.strerror}), as by containerd's AppArmor profile on Linux 6.17: "
             "upgrade containerd, or set the Pod's securityContext.appArmorProfile.type=Unconfined "
-            "(docs/trouble.md#apparmor-and-selinux)"
+            "(docs/reference/trouble.md#apparmor-and-selinux)"
         )
     except OSError as error:
         return f"cannot create a Unix socket: {error.strerror}"

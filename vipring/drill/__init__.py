@@ -1,1 +1,1 @@
-"""`vipring drill`: crashes the speaker that owns an address, and measures a client's outage (docs/drill.md)."""
+"""`vipring drill`: crashes the speaker that owns an address, and measures the outage (docs/reference/drill.md)."""

@@ -99,7 +99,7 @@ def document(
     if gap_ms is not None and failing_ms > gap_ms + LINGERS_MS:
         notes.append(
             "some requests failed while the address answered others, as when they go to a dead node's Pods: "
-            "see `vipring help docs/website.md`"
+            "see `vipring help docs/reference/website.md`"
         )
     found = DrillDocument(
         service=aim.service,

@@ -1,4 +1,7 @@
-"""The classes of outages, and the risks from which a forecast is made. docs/failover.md explains each cause."""
+"""The classes of outages, and the risks from which a forecast is made.
+
+docs/reference/failover.md explains each cause.
+"""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""`vipring manifests`: a whole installation as one YAML text (docs/install.md)."""
+"""`vipring manifests`: a whole installation as one YAML text (docs/reference/install.md)."""

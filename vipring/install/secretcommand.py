@@ -24,7 +24,7 @@ def create_secret(
         str, typer.Option("--namespace", metavar="NAME", help="The speakers' namespace.")
     ] = NAMESPACE,
 ) -> None:
-    """Create the ring's Secret with a random key, unless it exists. A Job runs this (docs/gitops.md).
+    """Create the ring's Secret with a random key, unless it exists. A Job runs this (docs/reference/gitops.md).
 
     Exit 1 if the API server cannot be reached, or refuses the Secret for another reason.
     """

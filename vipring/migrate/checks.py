@@ -45,7 +45,7 @@ def of_installation(cluster: Store, metallb: MetalLB, speaker: Workload) -> Iter
             "stop the operator and remove the ownerReferences"
         )
     if not metallb.speaker.program.serves_alike:
-        yield "this MetalLB is older than 0.13 and needs only `kubectl apply`: see docs/configmap.md"
+        yield "this MetalLB is older than 0.13 and needs only `kubectl apply`: see docs/reference/configmap.md"
     yield from of_saved(cluster, metallb)
     for ref in of_kind(cluster, "AddressPool"):
         yield f"{ref}: vipring does not read this kind: write it as an IPAddressPool with an advertisement"
@@ -124,7 +124,7 @@ def service_lb(daemon_sets: Collection[Tree]) -> list[str]:
     names = few(sorted(daemon_set["metadata"]["name"] for daemon_set in daemon_sets))
     return [
         f"k3s's ServiceLB runs ({names}). It overwrites a Service's status at each change of its endpoints, "
-        "so requests can fail during rollouts: turn it off, as docs/k3s.md says"
+        "so requests can fail during rollouts: turn it off, as docs/reference/k3s.md says"
     ]
 
 

@@ -34,7 +34,8 @@ def helm_hook(
     skipped_architectures: SkippedArchitectures = None,
     skip_admission: SkipAdmission = False,
 ) -> None:
-    """Check and prepare the cluster before Helm applies vipring's chart. The chart runs this itself (docs/helm.md).
+    """Check and prepare the cluster before Helm applies vipring's chart.
+    The chart runs this itself (docs/reference/helm.md).
 
     Set its flags in the Helm value hook.args. Exit 1 if it refuses the change or stops partway. A refusal leaves the
     installation unchanged.
@@ -69,7 +70,9 @@ def helm_hook(
         if move.refusals:
             flags = any("--skip-" in line for line in move.refusals)
             raise MigrateError("refused" + ". Flags such as --skip-… go in the value hook.args" * flags)
-        way_out = "stopped halfway, perhaps without a controller. Upgrade again, or see docs/helm.md"
+        way_out = (
+            "stopped halfway, perhaps without a controller. Upgrade again, or see docs/reference/helm.md"
+        )
         await cluster.take(move, [])
 
     async def run() -> None:

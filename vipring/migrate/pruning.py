@@ -1,6 +1,6 @@
 """Keeps Argo CD and Flux from pruning objects that vipring needs when MetalLB is removed from Git. Pure.
 
-See docs/migration.md.
+See docs/reference/migration.md.
 """
 
 from __future__ import annotations

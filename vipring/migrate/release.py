@@ -1,4 +1,4 @@
-"""Finds the objects of a Helm release, and returns migrated objects to its ownership (docs/helm.md). Pure."""
+"""Finds the objects of a Helm release, and returns migrated objects to its ownership (docs/reference/helm.md). Pure."""
 
 from __future__ import annotations
 

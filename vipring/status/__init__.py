@@ -1,1 +1,1 @@
-"""`vipring status`: prints the overall health, findings and tables from `vipring.health` (docs/status.md)."""
+"""`vipring status`: prints the overall health, findings and tables from `vipring.health` (docs/reference/status.md)."""

@@ -1,1 +1,1 @@
-"""`vipring ui`: serves the data of `status` and `timeline` as a live web page on loopback (docs/status.md)."""
+"""`vipring ui`: serves `status` and `timeline` as a live web page on loopback (docs/reference/status.md)."""

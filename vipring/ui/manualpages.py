@@ -16,7 +16,7 @@ from markdown_it.token import Token
 from vipring import __version__, manual
 
 PREFIX: Final = "/docs/"
-"""A reference such as `docs/trouble.md#nodedown` is also the URL of that section, relative to the web page."""
+"""A reference such as `docs/reference/trouble.md#nodedown` is also the URL of that section, relative to the page."""
 
 _COMMENT: Final = re.compile(r"^ *<!--.*?-->\n", re.MULTILINE)
 _DOCUMENT: Final = """<!doctype html>
@@ -46,7 +46,7 @@ def read(name: str) -> tuple[bytes, str] | None:
     pages = manual.pages()
     if name in pages:
         return _document(name, pages[name].read_text(encoding="utf-8"), pages).encode(), "text/html"
-    root = pages[manual.FINDINGS].parent
+    root = manual.folder()
     for path in root.rglob("*"):
         kind = mimetypes.guess_type(path.name)[0] or ""
         if kind.startswith("image/") and path.relative_to(root).as_posix() == name:

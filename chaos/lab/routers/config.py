@@ -1,7 +1,7 @@
 """What a router is told, in the same words for every program.
 
-The routers of a lab have the settings that docs/bgp.md asks of users, and no others: a shorter timer would hide what
-users see.
+The routers of a lab have the settings that docs/reference/bgp.md asks of users, and no others:
+a shorter timer would hide what users see.
 """
 
 from __future__ import annotations
@@ -44,7 +44,10 @@ class BgpNeighbour:
     connect_retry_s: int | None = None
     """For a program that calls its neighbour, in place of a speaker. The default is up to two minutes."""
     short_error_wait: bool = False
-    """BIRD's `error wait time 1, 5` (docs/bfd.md). Without it BIRD refuses a neighbour for a minute after an error."""
+    """BIRD's `error wait time 1, 5` (docs/reference/bfd.md).
+
+    Without it BIRD refuses a neighbour for a minute after an error.
+    """
     shutdown_filter: bool = True
     """BIRD lowers the preference of routes with 65535:0, as FRR does by itself (RFC 8326).
 

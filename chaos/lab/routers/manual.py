@@ -1,4 +1,4 @@
-"""The examples of docs/bgp.md, with a lab's addresses. It needs a checkout."""
+"""The examples of docs/reference/bgp.md, with a lab's addresses. It needs a checkout."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Final
 
 from chaos.lab.routers.config import RouterConfig
 
-PAGE: Final = Path(__file__).parents[3] / "docs/bgp.md"
+PAGE: Final = Path(__file__).parents[3] / "docs/reference/bgp.md"
 NODE_ASN: Final = 64500
 ROUTER_ASN: Final = 64501
 _LISTED: Final = re.compile(r"(?: neighbor [\d.]+ (peer-group \w+)\n)+")

@@ -85,7 +85,9 @@ def unknown_field(name: str, model: object) -> str:
 
 
 def _unknown(name: str, path: str, model: object) -> ConfigError:
-    return ConfigError(f"{path}: {unknown_field(name, model)}: docs/resources-fields.md lists all fields")
+    return ConfigError(
+        f"{path}: {unknown_field(name, model)}: docs/reference/resources-fields.md lists all fields"
+    )
 
 
 def unique(entries: Iterable[H], path: str) -> tuple[H, ...]:

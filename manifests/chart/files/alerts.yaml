@@ -16,7 +16,7 @@ groups:
     annotations:
       summary: The stored configuration is not in use.
       description: "Pods that do not use the stored configuration: {{ $value }}. `vipring plan --live` shows why."
-      runbook_url: https://vipring.invalid/docs/trouble.md#configrefused
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#configrefused
   - alert: MetalLBConfigNotLoaded
     expr: |-
       count by (job, namespace) (
@@ -26,7 +26,7 @@ groups:
     annotations:
       summary: There is no valid configuration.
       description: "Pods without a valid configuration: {{ $value }}. `vipring plan --live` shows why."
-      runbook_url: https://vipring.invalid/docs/trouble.md#configmissing
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#configmissing
   - alert: MetalLBAddressPoolExhausted
     expr: |-
       max by (job, namespace, pool) (metallb_allocator_addresses_in_use_total{pool!~""} >= metallb_allocator_addresses_total)
@@ -35,7 +35,7 @@ groups:
     annotations:
       summary: The pool {{ $labels.pool }} has no free address.
       description: All {{ $value }} addresses of the pool {{ $labels.pool }} are in use. New Services get none from it.
-      runbook_url: https://vipring.invalid/docs/trouble.md#poolexhausted
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#poolexhausted
   - alert: MetalLBAddressPoolUsage75Percent
     expr: |-
       max by (job, namespace, pool) (
@@ -45,7 +45,7 @@ groups:
     annotations:
       summary: More than 75% of the pool {{ $labels.pool }} is in use.
       description: The pool {{ $labels.pool }} is {{ $value | printf "%.0f" }}% full. Add addresses before it runs out.
-      runbook_url: https://vipring.invalid/docs/trouble.md#poolalmostfull
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#poolalmostfull
   - alert: MetalLBAddressPoolUsage85Percent
     expr: |-
       max by (job, namespace, pool) (
@@ -55,7 +55,7 @@ groups:
     annotations:
       summary: More than 85% of the pool {{ $labels.pool }} is in use.
       description: The pool {{ $labels.pool }} is {{ $value | printf "%.0f" }}% full. Add addresses before it runs out.
-      runbook_url: https://vipring.invalid/docs/trouble.md#poolalmostfull
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#poolalmostfull
   - alert: MetalLBAddressPoolUsage95Percent
     expr: |-
       max by (job, namespace, pool) (
@@ -65,7 +65,7 @@ groups:
     annotations:
       summary: More than 95% of the pool {{ $labels.pool }} is in use.
       description: The pool {{ $labels.pool }} is {{ $value | printf "%.0f" }}% full. Add addresses before it runs out.
-      runbook_url: https://vipring.invalid/docs/trouble.md#poolalmostfull
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#poolalmostfull
   - alert: MetalLBBGPSessionDown
     expr: |-
       count by (job, namespace, peer, vrf) (metallb_bgp_session_up{job=~".+"} == 0 and metallb_bgp_session_up offset 1m == 0)
@@ -76,7 +76,7 @@ groups:
         Speakers without a session: {{ $value }}, including
         {{ range printf "topk(3, vipring_speaker_ready and on (instance) metallb_bgp_session_up{peer=%q} == 0)" $labels.peer
         | query | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring peers` shows why).
-      runbook_url: https://vipring.invalid/docs/trouble.md#bgpsessiondown
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#bgpsessiondown
 
 - name: vipring
   rules:
@@ -87,7 +87,7 @@ groups:
     annotations:
       summary: No node announces {{ $labels.ip }} of {{ $labels.service }}.
       description: The reason is {{ $labels.reason }}. `vipring explain {{ $labels.service }}` has the details.
-      runbook_url: https://vipring.invalid/docs/trouble.md#servicenotannounced
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#servicenotannounced
   # Only a warning, because a Service may be scaled to zero on purpose.
   - alert: VipringNoEndpoints
     expr: max by (namespace, service) (vipring_service_unannounced{reason="noReadyEndpoint"})
@@ -96,7 +96,7 @@ groups:
     annotations:
       summary: No node announces {{ $labels.service }}, because it has no ready endpoint.
       description: Check the selector and the Pods of {{ $labels.service }}.
-      runbook_url: https://vipring.invalid/docs/trouble.md#noendpoints
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#noendpoints
   - alert: VipringAddressConflict
     expr: max by (namespace, ip) (vipring_address_conflict)
     for: 15s
@@ -104,7 +104,7 @@ groups:
     annotations:
       summary: Another machine answers for {{ $labels.ip }}.
       description: Clients may reach the wrong machine. `vipring explain {{ $labels.ip }}` shows its MAC.
-      runbook_url: https://vipring.invalid/docs/trouble.md#addressconflict
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#addressconflict
   # Counts the scrapes between which one speaker took addresses over. A failover counts once or twice, whatever its size.
   - alert: VipringAddressFlapping
     expr: max by (namespace) (changes(vipring_moves_total{cause=~"nodeDead|linkLost|stalled|twoOwners"}[15m])) >= 3
@@ -112,7 +112,7 @@ groups:
     annotations:
       summary: Addresses keep moving.
       description: One node took addresses over {{ $value }} times in 15 minutes. `vipring timeline` shows why.
-      runbook_url: https://vipring.invalid/docs/trouble.md#addressflapping
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#addressflapping
   - alert: VipringServicePending
     expr: max by (namespace) (vipring_services_pending) > 0
     for: 5m
@@ -120,7 +120,7 @@ groups:
     annotations:
       summary: Services get no address.
       description: "Services without an address: {{ $value }}. `vipring status` shows why."
-      runbook_url: https://vipring.invalid/docs/trouble.md#servicepending
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#servicepending
   # absent() also fires when no controller is left to be scraped.
   - alert: VipringNoLeader
     expr: absent(vipring_controller_at_work == 1)
@@ -129,7 +129,7 @@ groups:
     annotations:
       summary: No controller is active, or Prometheus does not scrape it.
       description: Existing addresses keep working, but new Services get none.
-      runbook_url: https://vipring.invalid/docs/trouble.md#noleader
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#noleader
   - alert: VipringNoSpeakers
     expr: absent(vipring_members)
     for: 2m
@@ -137,7 +137,7 @@ groups:
     annotations:
       summary: No speaker runs, or Prometheus scrapes none.
       description: No address may be announced, and the other alerts on speakers cannot fire. Run `vipring status`.
-      runbook_url: https://vipring.invalid/docs/trouble.md#speakerabsent
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#speakerabsent
   # A node that had a speaker within the last day, and has none that answers while others do. A reboot has ten minutes.
   # A deleted Pod has no `up`. Where kube-state-metrics runs, a deleted Node does not count.
   - alert: VipringSpeakerAbsent
@@ -152,7 +152,7 @@ groups:
     annotations:
       summary: The speaker on {{ $labels.node }} does not answer.
       description: The node is down, its speaker is down or gone, or Prometheus cannot reach it. Run `vipring status`.
-      runbook_url: https://vipring.invalid/docs/trouble.md#speakerabsent
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#speakerabsent
   # A missing configuration and a failed link have their own alerts.
   - alert: VipringSpeakerNotReady
     expr: |-
@@ -168,7 +168,7 @@ groups:
         Unready speakers: {{ $value }}, including
         {{ range query "topk(3, vipring_speaker_ready == 0)"
         | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring status` shows why).
-      runbook_url: https://vipring.invalid/docs/trouble.md#speakernotready
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#speakernotready
   - alert: VipringSpeakerUnreachable
     expr: count by (namespace) (vipring_speakers_not_reached > 0 and vipring_speakers_not_reached offset 4m > 0)
     for: 1m
@@ -176,7 +176,7 @@ groups:
     annotations:
       summary: Speakers cannot reach each other.
       description: "Speakers that miss another: {{ $value }}. `vipring doctor` names the node at fault."
-      runbook_url: https://vipring.invalid/docs/trouble.md#speakerunreachable
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#speakerunreachable
   - alert: VipringRingOff
     expr: count by (namespace) (vipring_ring_enabled == 0)
     for: 5m
@@ -184,7 +184,7 @@ groups:
     annotations:
       summary: The ring is off, so speakers do not detect a node's death themselves.
       description: "Speakers without the ring: {{ $value }}. `vipring doctor` shows what to set."
-      runbook_url: https://vipring.invalid/docs/trouble.md#ringoff
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#ringoff
   - alert: VipringLinkCheckFailed
     expr: count by (namespace) (vipring_links_not_proven > 0 and vipring_links_not_proven offset 1m > 0)
     for: 1m
@@ -195,7 +195,7 @@ groups:
         Nodes with a failed link: {{ $value }}, including
         {{ range query "topk(3, vipring_speaker_ready and on (instance) vipring_links_not_proven > 0)"
         | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring status` names the interface).
-      runbook_url: https://vipring.invalid/docs/trouble.md#linkcheckfailed
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#linkcheckfailed
   - alert: VipringApiServerUnreachable
     expr: count by (namespace) (vipring_api_connected == 0 and vipring_api_connected offset 4m == 0)
     for: 1m
@@ -206,7 +206,7 @@ groups:
         Disconnected speakers: {{ $value }}, including
         {{ range query "topk(3, vipring_speaker_ready and on (instance) vipring_api_connected == 0)"
         | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(their logs have the error).
-      runbook_url: https://vipring.invalid/docs/trouble.md#apiserverunreachable
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#apiserverunreachable
   # If the BGP session is down too, MetalLBBGPSessionDown fires instead.
   - alert: VipringBfdDown
     expr: |-
@@ -221,7 +221,7 @@ groups:
         Speakers without BFD: {{ $value }}, including
         {{ range printf "topk(3, vipring_speaker_ready and on (instance) metallb_bfd_session_up{peer=%q} == 0)" $labels.peer
         | query | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring peers` has the states).
-      runbook_url: https://vipring.invalid/docs/trouble.md#bfddown
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#bfddown
   - alert: VipringKubeProxyRulesLost
     expr: count by (namespace) (vipring_kube_proxy_rules_lost == 1)
     for: 1m
@@ -232,7 +232,7 @@ groups:
         Nodes without the rules: {{ $value }}, including
         {{ range query "topk(3, vipring_speaker_ready and on (instance) vipring_kube_proxy_rules_lost == 1)"
         | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(restart kube-proxy there).
-      runbook_url: https://vipring.invalid/docs/trouble.md#kubeproxyruleslost
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#kubeproxyruleslost
   - alert: VipringRelayUnavailable
     expr: count by (namespace) (vipring_relay_unavailable == 1)
     for: 15m
@@ -243,7 +243,7 @@ groups:
         Nodes without the relay: {{ $value }}, including
         {{ range query "topk(3, vipring_speaker_ready and on (instance) vipring_relay_unavailable == 1)"
         | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring doctor` shows why).
-      runbook_url: https://vipring.invalid/docs/trouble.md#relayunavailable
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#relayunavailable
   - alert: VipringReporterCannotWork
     expr: |-
       count by (namespace, code) (
@@ -254,7 +254,7 @@ groups:
     annotations:
       summary: A reporter may not be able to mark the Pods of a node that dies.
       description: "Reporters with the obstacle {{ $labels.code }}: {{ $value }}. `vipring status` shows what to do."
-      runbook_url: https://vipring.invalid/docs/trouble.md#reportercannotwork
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#reportercannotwork
   - alert: VipringReporterCannotPublish
     expr: |-
       count by (namespace) (
@@ -265,4 +265,4 @@ groups:
     annotations:
       summary: Pods are still marked, but open connections to them may not be reset.
       description: "Reporters that cannot publish the addresses of marked Pods: {{ $value }}. `vipring status` shows what to do."
-      runbook_url: https://vipring.invalid/docs/trouble.md#resetsunavailable
+      runbook_url: https://vipring.invalid/docs/reference/trouble.md#resetsunavailable

@@ -26,7 +26,7 @@
 {{- $off := $rules.vipringAlerts.disabled }}
 {{- range $off }}
   {{- if not (and (hasKey $known .) (hasPrefix "Vipring" .)) }}
-    {{- fail (printf "prometheus.prometheusRule.vipringAlerts.disabled: %q is not one of vipring's own alerts. docs/metrics.md lists them." .) }}
+    {{- fail (printf "prometheus.prometheusRule.vipringAlerts.disabled: %q is not one of vipring's own alerts. docs/reference/metrics.md lists them." .) }}
   {{- end }}
 {{- end }}
 {{- if not $v.speaker.enabled }}{{ $off = append $off "VipringNoSpeakers" }}{{ end }}

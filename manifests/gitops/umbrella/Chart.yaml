@@ -1,4 +1,4 @@
-# Moves a chart that depends on MetalLB's to vipring (docs/gitops.md).
+# Moves a chart that depends on MetalLB's to vipring (docs/reference/gitops.md).
 # In your Chart.yaml, change only the marked lines. Then run `helm dependency update`.
 apiVersion: v2
 name: network

@@ -1,4 +1,4 @@
-"""The current FRR, as docs/bgp.md configures it. .ci/run names the first test."""
+"""The current FRR, as docs/reference/bgp.md configures it. .ci/run names the first test."""
 
 import os
 

@@ -68,7 +68,9 @@ def test_a_failed_run_stays_on_the_page():
 
 
 def test_the_lab_has_the_values_of_the_manual():
-    values = yaml.safe_load((ROOT / "docs/traefik.md").read_text().split("```text")[1].split("```")[0])
+    values = yaml.safe_load(
+        (ROOT / "docs/reference/traefik.md").read_text().split("```text")[1].split("```")[0]
+    )
     middlewares = (
         f"--entrypoints.{name}.http.middlewares={','.join(port['http']['middlewares'])}"
         for name, port in values["ports"].items()

@@ -1,11 +1,11 @@
-"""The example of docs/python.md is run, and prints what the page says."""
+"""The example of docs/reference/python.md is run, and prints what the page says."""
 
 import re
 import subprocess
 import sys
 from pathlib import Path
 
-PAGE = Path(__file__).parents[3] / "docs" / "python.md"
+PAGE = Path(__file__).parents[3] / "docs" / "reference/python.md"
 PATIENCE_S = 50
 
 

@@ -1,4 +1,4 @@
-"""`--from example` shows the recorded power cut that docs/try.md describes.
+"""`--from example` shows the recorded power cut that docs/reference/try.md describes.
 
 If a command needs something that the recording lacks, `make example` renews it.
 """

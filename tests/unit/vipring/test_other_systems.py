@@ -176,7 +176,7 @@ def test_a_closed_pipe_on_windows_ends_a_command_silently():
 def test_only_the_charts_are_pushed_without_linux(system):
     script = "import sys; from tools.publish import main; sys.exit(main())"
     image = run(system, script, "registry.invalid/you")
-    assert image.stderr.decode().endswith("see docs/install.md#with-docker\n")
+    assert image.stderr.decode().endswith("see docs/reference/install.md#with-docker\n")
     charts = run(system, script, "registry.invalid/you", "--charts-only", PATH="/nonexistent")
     assert charts.stderr.startswith(b"image: helm is not installed")
 

@@ -26,7 +26,10 @@ _RIVAL_CAUSES: Final = {
 }
 _RIVAL_REMEDIES: Final = {
     SERVICE_LB: "start k3s with --disable=servicelb",
-    CILIUM: "delete all of Cilium's pools, or give vipring and its Services a loadBalancerClass; see docs/ebpf.md",
+    CILIUM: (
+        "delete all of Cilium's pools, or give vipring and its Services a loadBalancerClass; "
+        "see docs/reference/ebpf.md"
+    ),
 }
 
 

@@ -228,7 +228,7 @@ def flood(stack: contextlib.ExitStack, family: Family) -> dict[str, object]:
 
 
 def quiet(stack: contextlib.ExitStack, family: Family) -> dict[str, str]:
-    """The rule of docs/layer2.md: what the kernel says to the client besides, without and with it."""
+    """The rule of docs/reference/layer2.md: what the kernel says to the client besides, without and with it."""
     bench = Bench(stack, family, family.network)
     run(*bench.client.enter, "nft", "delete", "table", "inet", "errors")
 

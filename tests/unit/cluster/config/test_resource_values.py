@@ -10,7 +10,7 @@ from cluster.config.resources.pools import pool_of
 from cluster.errors import ConfigError
 from tests.resources import SECRET, aliases, config, peer, pool, secret, sources
 
-SEE = "docs/resources-fields.md lists all fields"
+SEE = "docs/reference/resources-fields.md lists all fields"
 
 
 def errors(*trees):

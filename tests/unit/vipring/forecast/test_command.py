@@ -71,7 +71,7 @@ def test_the_first_screen_counts_what_each_death_takes_down(saved):
         "- team-1/web-1 has one Pod, or all Pods on one node.",
         "",
         "1. Once vipring has replaced MetalLB, run the ingress controller team-1/web-1 on",
-        "   3 nodes (docs/traefik.md). Set deployment.replicas=3 in the values of the",
+        "   3 nodes (docs/reference/traefik.md). Set deployment.replicas=3 in the values of the",
         "   release edge (in a parent chart, traefik.deployment.replicas). With MetalLB,",
         "   it makes matters worse.",
         "--all lists each site and Service.",
@@ -217,6 +217,6 @@ def test_routes_that_are_forbidden_or_foreign_get_a_warning(api):
     api.lists |= {"middlewares": [], "traefikservices": [], "ingressroutetcps": [{}]}
     assert told() == (
         0,
-        "Sites may be missing, because these could not be read: IngressRoutes (docs/forecast.md#rights). "
+        "Sites may be missing, because these could not be read: IngressRoutes (docs/reference/forecast.md#rights). "
         "The counts leave out these routes, which the forecast cannot follow: IngressRouteTCPs.",
     )

@@ -171,7 +171,7 @@ def test_a_daemon_set_with_a_single_pod_is_not_told_to_scale():
 
 
 def test_the_timers_are_the_manuals_but_metallb_gets_no_keepalive_time():
-    assert json.dumps(patch(World().step(ROUTED))) in (ROOT / "docs/bgp.md").read_text()
+    assert json.dumps(patch(World().step(ROUTED))) in (ROOT / "docs/reference/bgp.md").read_text()
     assert patch(World(metallb=True).step(ROUTED))["spec"] == {"holdTime": "9s", "keepaliveTime": None}
 
 

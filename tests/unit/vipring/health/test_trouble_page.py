@@ -1,4 +1,4 @@
-"""docs/trouble.md has one entry for each kind of finding."""
+"""docs/reference/trouble.md has one entry for each kind of finding."""
 
 import re
 
@@ -7,7 +7,7 @@ from vipring.health.catalog import CATALOG, manual
 
 
 def test_the_page_and_the_catalog_have_the_same_ids():
-    entries = re.findall(r"^### (.+)\n+[^#\n]", (DOCS / "trouble.md").read_text(), re.MULTILINE)
+    entries = re.findall(r"^### (.+)\n+[^#\n]", (DOCS / "reference/trouble.md").read_text(), re.MULTILINE)
     assert sorted(entries) == sorted(CATALOG)
 
 
