@@ -40,7 +40,7 @@ from vipring.daemon.ratelimit import RateLimit
 from vipring.daemon.reviews import Reviewer
 from vipring.daemon.secureflags import SecureOptions
 from vipring.daemon.server import PageCache, listen, metrics_page, server_config
-from vipring.serve import METRICS
+from vipring.httpapi import METRICS
 
 log = structlog.get_logger()
 
