@@ -59,12 +59,3 @@ async def test_a_speaker_announces_without_the_rights_to_events_and_status_objec
     await cluster.start_speakers(nodes=["n1"])
     await cluster.until(lambda: refused(cluster) >= {"create events", "list servicel2statuses"})
     assert cluster.owners() == ["n1"]
-
-
-async def test_a_speaker_is_silent_about_the_events_that_its_role_does_not_let_it_list(cluster):
-    """It looks for them if another controller seems to have overwritten an address."""
-    cluster.add_pool()
-    cluster.add_service("overwritten", "198.18.9.9")
-    speaker = (await cluster.start_speakers(nodes=["n1"]))["n1"]
-    assert refused(cluster) == {"list events"}
-    assert [line for line in speaker.lines if line["level"] == "warning"] == []

@@ -13,21 +13,16 @@ from unittest.mock import AsyncMock, Mock
 
 import anyio
 import pytest
-from msgspec import convert, structs
 from structlog.testing import capture_logs
 
 from announcer.layer2.process.handle import Responder
-from cluster.api.client import ApiClient
 from cluster.config.reading import MISSING, Refusal
-from cluster.errors import UnreachableError
 from cluster.objects import Node, ObjectMeta
-from cluster.services.recall import PastEvent
 from speaker.announcer import Failed
 from speaker.decide.views import EXCLUDE_LABEL
 from speaker.main import Speaker
 from speaker.options import RingOptions, SpeakerOptions
 from speaker.ring.shell import RingKeeper
-from tests.unit.speaker.builders import CONFIG, VIP, piece, service
 from tests.unit.speaker.states import layer2
 
 pytestmark = pytest.mark.system
@@ -137,37 +132,3 @@ async def test_a_speaker_that_lacks_its_configuration_owns_no_addresses(responde
             changed = anyio.Event()
         tasks.cancel_scope.cancel()
     assert told == [False, True]
-
-
-async def test_a_speaker_that_starts_asks_what_another_controller_has_overwritten(
-    responder: Responder,
-) -> None:
-    speaker = Speaker(SpeakerOptions(node_name="n1"), responder)
-    decider = speaker.state.decider
-    decider.set_config(CONFIG)
-    decider.set_node(Node(metadata=ObjectMeta(name="n1")))
-    decider.set_members(["n1"], "joined")
-    overwritten = service("web", "198.18.0.11")
-    decider.set_service(structs.replace(overwritten, metadata=ObjectMeta("web", "default", uid="u1")))
-    decider.set_slice(piece("web", "n1"))
-    speaker._watches.api_synced.set()
-    message = (
-        "another controller writes 198.18.0.11 into the status of this Service "
-        f'in place of "{VIP}", which stays reserved'
-    )
-    event = convert({"involvedObject": {"uid": "u1"}, "message": message}, PastEvent)
-    answers: list[Any] = [UnreachableError("no answer"), ([event], "1")]
-
-    async def listed(*_: object, **__: object) -> Any:
-        answer = answers.pop(0)
-        if isinstance(answer, Exception):
-            raise answer
-        return answer
-
-    client = cast("ApiClient", SimpleNamespace(list=listed))
-    await speaker._recall(client)
-    assert not speaker._inbox, "it goes on without"
-    await speaker._recall(client)
-    speaker._inbox.popleft()()
-    decider.take(1.0)
-    assert decider.table == {VIP}

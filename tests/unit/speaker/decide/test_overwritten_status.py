@@ -1,9 +1,7 @@
 """Which addresses a Service keeps while another controller writes its status."""
 
-from election.order import Order
-from speaker.decide.decider import Decider
 from speaker.decide.lastaddresses import LastAddresses
-from tests.unit.speaker.decide.racks import CONFIG, LAN, OUTSIDE, WAN, WEB, balancer, cluster, serve, settle
+from tests.unit.speaker.decide.racks import LAN, OUTSIDE, WAN, WEB, balancer, cluster, serve
 
 SHARING = {"metadata annotations": {"metallb.io/allow-shared-ip": "a"}}
 OVERWRITTEN = balancer([OUTSIDE])
@@ -50,13 +48,4 @@ def test_a_recreated_service_keeps_the_address_that_it_has_had_itself():
     made = serve(cluster(), [WAN], {"metadata uid": "first"})
     for shown in (LAN, OUTSIDE):
         serve(made, [shown], {"metadata uid": "second"})
-    assert made.announced_for(WEB) == (LAN,)
-
-
-def test_a_recalled_address_waits_for_the_configuration():
-    made = Decider(node="n1", order=Order.CURRENT)
-    made.recall({"first": (LAN,)})
-    serve(made, [OUTSIDE], {"metadata uid": "first"})
-    made.set_config(CONFIG)
-    settle(made)
     assert made.announced_for(WEB) == (LAN,)
