@@ -14,6 +14,7 @@ from vipring.cli import app
 from vipring.ui import board as boards
 from vipring.ui import server
 from vipring.ui.board import About, Board
+from vipring.ui.manualpages import PREFIX
 
 
 @pytest.fixture
@@ -69,6 +70,8 @@ async def test_other_sites_start_no_poll(http, board, site):
         ("GET", "/page.css", 200),
         ("GET", "/%2e%2e/server.py", 404),
         ("GET", "/docs/internals/ring.md", 200),
+        ("GET", f"{PREFIX}trouble.md", 307),
+        ("GET", f"{PREFIX}missing.md", 404),
         ("GET", "/docs/figures/ui.png", 200),
         ("GET", "/docs/%2e%2e/README.md", 404),
         ("GET", "/docs/site.css", 404),
@@ -82,6 +85,12 @@ async def test_every_answer_has_the_policy_and_no_cors(http, method, path, statu
     assert answer.headers["content-security-policy"].startswith("default-src 'none'")
     assert "unsafe" not in answer.headers["content-security-policy"]
     assert [name for name in answer.headers if name.startswith("access-control")] == []
+
+
+async def test_a_page_of_the_reference_is_found_without_its_folder(http):
+    answer = await http.get(f"{PREFIX}trouble.md", follow_redirects=True)
+    assert answer.url.path == "/docs/reference/trouble.md"
+    assert ' id="nodedown"' in answer.text
 
 
 async def test_a_tab_gets_only_what_it_lacks_and_waits_for_the_rest(http, board):
