@@ -54,7 +54,7 @@ async def browser():
         yield running
 
 
-@pytest.mark.parametrize("link", ["missing.md", "trouble.md#missing"])
+@pytest.mark.parametrize("link", ["missing.md", "reference/trouble.md#missing"])
 def test_a_broken_link_fails_the_build(link: str, tmp_path: Path) -> None:
     build_docs.prepare(tmp_path)
     (tmp_path / "source" / "docs" / "new.md").write_text(f"# New\n\n[broken]({link})\n")

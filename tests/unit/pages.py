@@ -7,6 +7,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
 GUIDE = sorted(DOCS.glob("guide/*.md"))
+REFERENCE = sorted(DOCS.glob("reference/**/*.md"))
 PAGES = [
     ROOT / "README.md",
     ROOT / "CHANGELOG.md",

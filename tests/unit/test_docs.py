@@ -8,10 +8,12 @@ import pytest
 
 from announcer.layer2.claims.states import Reason
 from speaker.layer2.claims import STATES
-from tests.unit.pages import DOCS, GUIDE, PAGES, ROOT, anchors, headings, name, resolves
+from tests.unit.pages import DOCS, GUIDE, PAGES, REFERENCE, ROOT, anchors, headings, name, resolves
+from vipring.manual import anchor_of
 
 FIGURES = DOCS / "figures"
 INTERNALS = DOCS / "internals"
+LIMITS = DOCS / "reference/limits"
 SOURCES = [
     path
     for path in (*ROOT.glob("*.*"), ROOT / "Makefile", ROOT / "Dockerfile", *ROOT.glob("[a-z]*/**/*.*"))
@@ -44,23 +46,24 @@ def test_the_navigation_of_the_site_has_every_page_once() -> None:
     assert sorted([*listed, *decisions]) == sorted(map(name, PAGES))
 
 
+def test_no_page_lies_beside_the_parts_of_the_manual() -> None:
+    parts = {page.relative_to(DOCS).parts[0] for page in DOCS.rglob("*.md")}
+    assert parts == {"guide", "reference", "figures", "internals", "decisions"}
+
+
 def test_the_index_of_limits_names_every_section_of_limits() -> None:
+    index = LIMITS / "README.md"
     sections = {
-        f"internals/{page.name}#{anchor}"
-        for page in INTERNALS.glob("limits-*.md")
-        for anchor in anchors(page)
-        if not anchor.startswith("rare-limits")
+        f"{page.name}#{anchor_of(heading)}"
+        for page in set(LIMITS.glob("*.md")) - {index}
+        for heading in re.findall(r"^## (.+)", page.read_text(), re.MULTILINE)
     }
-    common = DOCS / "reference/limits/connections.md"
-    sections |= {
-        f"{common.name}#{heading.lower().replace(' ', '-')}"
-        for heading in re.findall(r"^## (.+)", common.read_text(), re.MULTILINE)
-    }
-    assert sections - set(links(DOCS / "limits.md")) == set()
+    assert len(sections) > 20
+    assert sections - set(links(index)) == set()
 
 
 def test_no_other_page_has_its_own_section_of_limits() -> None:
-    pages = [*DOCS.glob("*.md"), *GUIDE]
+    pages = [*GUIDE, *(page for page in REFERENCE if page.parent != LIMITS)]
     assert [name(page) for page in pages if "limits" in anchors(page)] == ["docs/guide/limits.md"]
 
 
@@ -76,7 +79,7 @@ def test_the_site_and_the_guides_contents_have_the_same_order() -> None:
 def test_the_index_of_the_reference_has_every_page() -> None:
     index = DOCS / "reference/README.md"
     listed = {(index.parent / link).resolve() for link in links(index)}
-    pages = {*DOCS.glob("*.md"), *DOCS.glob("reference/*.md"), *FIGURES.glob("*.md")}
+    pages = {*REFERENCE, *FIGURES.glob("*.md")}
     assert pages - listed == {index}
 
 
@@ -110,7 +113,7 @@ def test_only_pages_of_figures_name_commits(page: Path) -> None:
     [("ECMP", "bgp.md"), ("gratuitous ARP", "layer2.md"), ("connection reset", "failover.md")],
 )
 def test_a_search_for_a_standard_term_finds_its_section(term: str, page: str) -> None:
-    assert any(term.lower() in heading.lower() for heading in headings(DOCS / page))
+    assert any(term.lower() in heading.lower() for heading in headings(DOCS / "reference" / page))
 
 
 def test_no_diagram_is_cut_off() -> None:

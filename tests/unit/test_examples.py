@@ -5,20 +5,19 @@ Each kind of resource has an example.
 
 import json
 import re
-from pathlib import Path
 
 import pytest
 import yaml
 from typer.testing import CliRunner
 
 from cluster.config.resources.kinds import CONFIGURING
+from tests.unit.pages import DOCS, GUIDE, REFERENCE, ROOT
 from vipring.cli import app
 from vipring.plan.objectfiles import load
 from vipring.plan.planner import plan
 
-ROOT = Path(__file__).resolve().parents[2]
 MANIFESTS = ROOT / "manifests"
-RESOURCES = ROOT / "docs" / "reference/resources.md"
+RESOURCES = DOCS / "reference/resources.md"
 
 
 def examples(page):
@@ -32,8 +31,8 @@ def kinds(text):
 
 
 EXAMPLES = {
-    **{page.name: examples(page) for page in (ROOT / "README.md", *sorted(ROOT.glob("docs/*.md")))},
-    **{f"guide/{page.name}": examples(page) for page in sorted(ROOT.glob("docs/guide/*.md"))},
+    "README.md": examples(ROOT / "README.md"),
+    **{page.relative_to(DOCS).as_posix(): examples(page) for page in (*GUIDE, *REFERENCE)},
     **{file.name: file.read_text() for file in sorted(MANIFESTS.glob("example-*.yaml"))},
 }
 CONFIGURATIONS = {
@@ -90,7 +89,7 @@ def test_every_kind_has_an_example():
 
 def test_only_one_page_has_an_example_of_the_config_map():
     pages = [name for name, text in EXAMPLES.items() if name.endswith(".md") and "ConfigMap" in kinds(text)]
-    assert pages == ["configmap.md"]
+    assert pages == ["reference/configmap.md"]
 
 
 def test_the_tutorial_shows_the_resources_that_it_applies():

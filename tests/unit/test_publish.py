@@ -10,6 +10,7 @@ import pytest
 import yaml
 
 from chaos.lab.kubernetes.programs import TOOLS, tool
+from tests.unit.pages import GUIDE, REFERENCE
 from tools import publish
 from tools.build_image import ROOT, BuildError
 from tools.publish import Registry, check_tested
@@ -116,10 +117,7 @@ def test_an_archive_counts_as_tested_only_with_its_own_digest(tmp_path):
 
 
 def test_the_manual_names_the_image_of_this_version():
-    text = "".join(
-        page.read_text()
-        for page in (ROOT / "README.md", *ROOT.glob("docs/*.md"), *ROOT.glob("docs/guide/*.md"))
-    )
+    text = "".join(page.read_text() for page in (ROOT / "README.md", *GUIDE, *REFERENCE))
     assert set(re.findall(r"(?:\.invalid|REGISTRY|REGISTRY:\?\})/vipring:v(\d[\w.-]*\w)", text)) == {
         __version__
     }

@@ -11,8 +11,8 @@ from vipring.cli import app
 PAGES = {
     "decisions/001-pools.md": "# 001: Pools are stored\n",
     "guide/services.md": "# Services\n\n## Add a pool\n",
-    "bgp.md": "# BGP\n\n## AS path prepending\n\n## A pool (for DNS)\n\n```\n# a pool in code\n```\n\n## DNAT\n",
-    "trouble.md": "# Troubleshooting\n\n## A Service stays pending\n\nLook.\n\n### UnknownPool\n",
+    "reference/bgp.md": "# BGP\n\n## AS path prepending\n\n## A pool (for DNS)\n\n```\n# a pool in code\n```\n\n## DNAT\n",
+    "reference/trouble.md": "# Troubleshooting\n\n## A Service stays pending\n\nLook.\n\n### UnknownPool\n",
 }
 
 
@@ -32,7 +32,7 @@ def _small_manual(tmp_path, monkeypatch):
 @pytest.mark.parametrize(
     ("word", "shown"),
     [
-        ("pending", "vipring help trouble.md#servicepending\n"),
+        ("pending", "vipring help reference/trouble.md#servicepending\n"),
         ("pool", "vipring help guide/first-service.md#1-create-an-address-pool\n"),
         ("secret", "vipring help guide/routine-tasks.md#rotate-the-memberlist-secret\n"),
         ("uninstall", "helm uninstall"),
@@ -60,9 +60,9 @@ def test_several_matches_are_listed_with_the_guide_and_the_findings_first(word):
         "Add a pool",
         "  vipring help guide/services.md#add-a-pool",
         "UnknownPool",
-        "  vipring help trouble.md#unknownpool",
+        "  vipring help reference/trouble.md#unknownpool",
         "A pool (for DNS)",
-        "  vipring help bgp.md#a-pool-for-dns",
+        "  vipring help reference/bgp.md#a-pool-for-dns",
         "001: Pools are stored",
         "  vipring help decisions/001-pools.md",
     ]

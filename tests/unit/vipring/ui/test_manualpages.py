@@ -25,7 +25,7 @@ def test_every_finding_links_to_its_section():
 
 
 def test_the_links_of_troubleshooting_and_installation_lead_to_sections():
-    for name in (manual.FINDINGS, "gitops.md"):
+    for name in (manual.FINDINGS, "reference/gitops.md"):
         links = re.findall(r'<a href="(?!https://)([^"]+)"', page(name).partition("<main")[2])
         assert links
         assert [each for each in links if not resolves(urljoin(manualpages.PREFIX + name, each))] == []
@@ -33,4 +33,4 @@ def test_the_links_of_troubleshooting_and_installation_lead_to_sections():
 
 def test_comments_and_diagrams_are_left_out():
     assert "checked:" not in page(manual.FINDINGS)
-    assert "flowchart" not in page("failover.md")
+    assert "flowchart" not in page("reference/failover.md")
