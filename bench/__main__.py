@@ -39,21 +39,6 @@ CHECKS: Final = (
     "interruptions", "nodes", "relay_planning", "resets", "routers", "services", "spread", "spread_maps", "spread_sync",
 )  # many short words  # fmt: skip
 """These modules check limits and publish nothing. `make test-all` runs each, or a test that plays it."""
-REMOVED: Final = {
-    "arp": (
-        "`make test ARGS=tests/lab/test_responder.py` asks a responder with 10,000 addresses, "
-        "but times no single reply"
-    ),
-    "controlplane": "`make test ARGS=tests/unit/controller` counts the controller's requests, but times none",
-    "heartbeat": '`make bench ARGS="outages fastlane false_deaths"` times failovers and counts false deaths',
-    "new_service": (
-        "`make test ARGS=tests/unit/controller` checks that a new Service gets its address, "
-        "but does not time that"
-    ),
-    "other_services": "`make test ARGS=tests/unit/cluster/services` checks which EndpointSlices a speaker keeps",
-    "status": "`make bench ARGS=scale` times `vipring status` in large clusters",
-}
-"""The checks of earlier releases, and what comes closest to each."""
 _SELF_RECORDING: Final = ("compare", "visitors", "scale")
 """These keep a directory of results. Each other part writes the file that `--json` names."""
 _SAMPLE_S = 5.0
@@ -100,8 +85,6 @@ def measure(name: str, command: list[str], results: Path) -> int:
 
 def _refuse_unknown(parser: argparse.ArgumentParser, names: list[str], known: Collection[str]) -> None:
     for name in names:
-        if name in REMOVED:
-            parser.exit(2, f"The check {name} was removed in 0.9.0. {REMOVED[name]}.\n")
         if name not in known:
             parser.error(f"{name}: allowed are {', '.join(known)}")
 

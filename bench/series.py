@@ -29,15 +29,13 @@ SECOND_NETWORKS: Final = (Variant(second_network="unlisted"), Variant(second_net
 FIREWALL: Final = Variant(nodes=3, layout="firewall")
 LARGE: Final = Variant(nodes=30)
 RUNS: Final = 3
-RELEASES: Final = ("downgrade", "upgrade")
 _MAIN_CASES: Final = ("maintenance", "restart", "rolling-update", "other-dies", "owner-dies", "node-returns")
-_BASELINE: Final = (*_MAIN_CASES, *RELEASES)
 _SECOND_NETWORK: Final = tuple(case for case in _MAIN_CASES if case != "restart")
 
 
 def _share(number: int) -> tuple[str, ...]:
     """The cases of one of the PAIRWISE variants: the main ones, and every fifth of the others."""
-    others = [case for case in CASES if case not in (*_MAIN_CASES, *RELEASES)][number :: len(PAIRWISE)]
+    others = [case for case in CASES if case not in _MAIN_CASES][number :: len(PAIRWISE)]
     return tuple(case for case in CASES if case in (*_MAIN_CASES, *others))
 
 
@@ -68,7 +66,7 @@ class Series(NamedTuple):
 
 SHORT: Final[Mapping[str, Series]] = {
     f"{MAIN}-1": Series(MAIN, tuple(CASES)),
-    f"{OFF}-1": Series(OFF, _BASELINE),
+    f"{OFF}-1": Series(OFF, _MAIN_CASES),
 }
 # Each run has a lab of its own, because the ring is more patient with a node that has come back.
 SERIES: Final[Mapping[str, Series]] = {
@@ -246,16 +244,6 @@ def _broken_across_runs(found: Mapping[str, Facts]) -> list[str]:
     hung = [one.hung or 0 for one in figures(found, [MAIN], "other-dies", "connections")]
     if len(hung) >= RUNS and statistics.median(hung) > MEDIAN_HUNG:
         lines.append(f"other-dies: {statistics.median(hung):g} connections hung at the median")
-    for case in RELEASES:
-        on = [one.failed for one in figures(found, [MAIN], case, "connections")]
-        # The order of an update is random, and a single run may break nothing. So any update without the relay counts.
-        off = [
-            one.failed
-            for each in (case, "rolling-update")
-            for one in figures(found, [OFF], each, "connections")
-        ]
-        if on and off and max(on) > max(off):
-            lines.append(f"{case}: {max(on)} connections broke, and only {max(off)} with --relay=off")
     if any(time < 25 for time in last_failures(found, OFF, "other-dies")):
         lines.append("other-dies: the clients miss the failures that --relay=off must cause")
     if any(not one.failed for one in figures(found, [OFF], "maintenance", "connections")):

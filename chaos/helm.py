@@ -31,9 +31,7 @@ async def build_image(commit: str | None = None) -> Path:
     Raises LabError or ChaosError.
     """
     checkout = _checkout(commit)
-    # Releases up to 0.3.0 have the script in the root.
-    (script,) = (*checkout.glob("tools/build_image.py"), *checkout.glob("build_image.py"))
-    await run_tool([sys.executable, str(script), "--base=debian"])
+    await run_tool([sys.executable, str(checkout / "tools/build_image.py"), "--base=debian"])
     return checkout / "vipring-image.tar"
 
 

@@ -1,6 +1,6 @@
 """The programs and the manifests of the releases, from this repository's history.
 
-Today's speakers have to work beside them.
+Today's speakers have to work beside those of the latest release, and to open what any release has stored.
 """
 
 from __future__ import annotations
@@ -27,17 +27,11 @@ V0_1_0: Final = "4d36986"
 V0_2_0: Final = "47aa9022"
 """It added the relay and its table, journals, bundles and the chart."""
 V0_3_0: Final = "6c15b58c"
-"""The last release without a reporter."""
 V0_4_0: Final = "1c380372"
-"""The last release without resets."""
 V0_5_0: Final = "f52e6ceb"
-"""The last release without client lists."""
 V0_6_0: Final = "dadc9bf4"
-"""The last release that refuses no SYN to a marked Pod."""
 V0_7_0: Final = "f25a5dcb"
-"""The last release whose owners keep their addresses on a lossy link."""
 V0_8_0: Final = "ec75b38a"
-"""The last release whose rules for spreading shift a packet's priority."""
 V0_9_0: Final = "fadd7e16"
 V0_10_0: Final = "fb2c3656"
 LATEST: Final = V0_10_0
@@ -56,22 +50,20 @@ VERSIONS: Final = {
     V0_10_0: "0.10.0",
 }
 """The manual's name for each commit."""
-IMAGE: Final = f"vipring/vipring:{V0_1_0_FIRST_BUILD}"
-"""The lab's name for the image of the first build."""
 
 _ROOT: Final = Path(chaos.__file__).resolve().parent.parent
 _KEPT: Final = _ROOT / "build" / "released"
 _RELEASED: Final = re.compile(r"image: \S+/vipring:v[\d.]+")
 
 
-def images(commit: str = V0_1_0_FIRST_BUILD) -> dict[str, Program]:
+def images(commit: str) -> dict[str, Program]:
     """The image of a release, run with today's Python and libraries. Raises ChaosError without the history."""
     source = str(sources(commit))
     environment = {"PYTHONPATH": source, "PYTHONDONTWRITEBYTECODE": "1", "PYTHONUNBUFFERED": "1"}
     return {_image(commit): Program((sys.executable, "-P", "-m", "vipring"), environment, (source,))}
 
 
-def manifest(commit: str = V0_1_0_FIRST_BUILD) -> str:
+def manifest(commit: str) -> str:
     """manifests/vipring.yaml of a release, with the name of its image."""
     text = (sources(commit) / "manifests/vipring.yaml").read_text(encoding="utf-8")
     text, replaced = _RELEASED.subn(f"image: {_image(commit)}", text)

@@ -61,7 +61,7 @@ class ClientList(msgspec.Struct, frozen=True):
 
 
 class Relay(msgspec.Struct, frozen=True):
-    """One speaker's relay. Earlier releases have none."""
+    """One speaker's relay."""
 
     state: str = "off"
     reason: str = ""

@@ -19,7 +19,6 @@ from bench.apiaddress.server import LOOPBACK, NODE, TRIES, Server, provide_kubea
 from bench.apiaddress.trial import ADDRESS, pages_objects
 from bench.facts import ROOT
 from bench.website import FAILURES
-from chaos import released
 from chaos.helm import RELEASE
 from chaos.lab.kubernetes.programs import program, tool
 from chaos.lab.plan import API_PORT
@@ -115,14 +114,10 @@ def check_class(server: Server, checks: Checks) -> None:
     checks.expect_answers("With the class, ServiceLB on later", _OPEN)
 
 
-def check_downgrade(server: Server, checks: Checks) -> None:
-    """Go back to 0.9.0's chart and come here again. The Service has no class afterwards."""
-    chart = released.sources(released.V0_9_0) / "manifests" / "chart"
-    downgrade = ("upgrade", RELEASE, str(chart), "--reuse-values")
+def check_removal_of_class(server: Server, checks: Checks) -> None:
+    """Replace the Service by one without a class, which cannot get its class back."""
     server.turn_service_lb_off()
-    checks.expect_refusal("A downgrade that keeps the Service", "loadBalancerClass", *downgrade)
     server.kubectl("delete", _SERVICE)
-    set_address(server, *downgrade, "--set=apiServer.ownClass=false")
     set_address(server, *_WITHOUT_CLASS)
     checks.expect_refusal("A class for the existing Service", "loadBalancerClass", *_WITH_CLASS)
 
@@ -151,7 +146,7 @@ def play() -> list[str]:
         check_beforehand(server, checks)
         with server.running_controller():
             check_class(server, checks)
-            check_downgrade(server, checks)
+            check_removal_of_class(server, checks)
             check_way_back_in(server, checks)
     return checks.failed
 

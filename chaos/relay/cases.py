@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
-from chaos import install, released
+from chaos import install
 from chaos.instruments import traffic
 from chaos.lab.network import awkward
 from chaos.lab.network.switch import SWITCH
@@ -294,15 +294,6 @@ async def _sources_filtered(site: Site) -> AsyncIterator[None]:
 # -- releases -----------------------------------------------------------------------------------------------
 
 
-@contextlib.asynccontextmanager
-async def _on_release(site: Site) -> AsyncIterator[None]:
-    if not site.on_release:
-        await site.arrange()
-        await site.use(release=True)
-    await delete_relay_tables(site)
-    yield
-
-
 async def delete_relay_tables(site: Site) -> None:
     """A cluster that never ran today's speakers has none of their rules."""
     tables = (
@@ -451,19 +442,6 @@ _ALL: Final = (
         summary="a maintenance behind a switch that filters source addresses",
         setting=_sources_filtered,
         act=maintain_owner,
-        keeps_connections=False,
-    ),
-    Case(
-        name="downgrade",
-        summary=f"a rollback to {released.VERSIONS[released.V0_1_0]}",
-        act=partial(Site.use, release=True),
-        keeps_connections=False,
-    ),
-    Case(
-        name="upgrade",
-        summary=f"an upgrade from {released.VERSIONS[released.V0_1_0]}",
-        setting=_on_release,
-        act=partial(Site.use, release=False),
         keeps_connections=False,
     ),
 )

@@ -8,7 +8,7 @@ import re
 import sys
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import ip_address
 from pathlib import Path
 from typing import Final, Literal
@@ -40,8 +40,8 @@ SPARE: Final = "spare"
 """An address of the same owner, for a Service that a case adds."""
 WITHIN_S: Final = 120.0
 SPREAD: Final = "vipring.io/spread"
-RELEASES: Final = {"released": released.V0_2_0, "latest": released.LATEST}
-"""The values of `Variant.speakers` that name a release."""
+RELEASES: Final = {"0.2.0": released.V0_2_0, "latest": released.LATEST}
+"""The values of `Variant.speakers` that name a release. 0.2.0 wrote the first nftables tables."""
 _IMAGE: Final = "vipring/backend"
 _PODS: Final = "/api/v1/namespaces/default/pods"
 _SERVICES: Final = "/api/v1/namespaces/default/services"
@@ -52,7 +52,6 @@ _DNAT: Final = re.compile(
 """A Pod's address in kube-proxy's rules: in a rule of either mode, or in an element of an nftables map.
 
 The end keeps the last group of an IPv6 address from passing for the port."""
-_CONTROLLER: Final = f"/apis/apps/v1/namespaces/{install.NAMESPACE}/deployments/controller"
 PORT_BLOCK: Final = 5000
 TRIAL_BLOCK: Final = 150
 _KEPT_BLOCK: Final = 500
@@ -85,7 +84,7 @@ class Variant:
     """The reporter runs, and today's speakers have --reset-connections. Not with `helm`."""
     helm: HelmVersion | None = None
     """With a version, real kubelets run the image, and this Helm installs the chart. IPv4 only."""
-    speakers: Literal["default", "quick", "released", "latest"] = "default"
+    speakers: Literal["default", "quick", "0.2.0", "latest"] = "default"
     """Today's with a value of --failure-detection, or those of 0.2.0 or of the latest release."""
     grace_s: int | None = None
     """The speakers' --connection-grace-period, if it is not the default."""
@@ -142,8 +141,6 @@ class Site:
         """Whether the Services have the annotation now."""
         self.local = {CLUSTER: False, LOCAL: True}
         """Whether each of these Services has the policy Local now."""
-        self.on_release = False
-        """Whether the speakers are those of an earlier release now."""
         self.patient = False
         """Whether a node has been silent since the speakers started. The ring then waits longer for it."""
         self.pods: dict[str, str] = {}
@@ -281,18 +278,12 @@ class Site:
         self.spread = spread
         await self.patch_services({"metadata": {"annotations": {SPREAD: "true" if spread else None}}})
 
-    async def use(self, *, release: bool) -> None:
-        """Roll out the manifest of an earlier release, or today's, unless it is in use."""
-        if release != self.on_release:
-            self.on_release = release
-            if release:
-                # Its strategy is Recreate. The lab's apply only merges, so it would leave today's parameters there.
-                recreate = {"spec": {"strategy": {"type": "Recreate", "rollingUpdate": None}}}
-                await self.lab.api.patch(_CONTROLLER, recreate, msgspec.Raw)
-            manifest = released.manifest(released.V0_1_0) if release else self.variant.manifest
-            await self.lab.apply(manifests.documents(manifest))
-            await speakers_rolled(self.stage)
-            await self.settled()
+    async def upgrade(self) -> None:
+        """Replace a release's plain manifests by today's, and wait until the cluster is at rest."""
+        self.variant = replace(self.variant, speakers="default")
+        await self.lab.apply(manifests.documents(self.variant.manifest))
+        await speakers_rolled(self.stage)
+        await self.arrange()
 
     async def arrange(
         self,
@@ -302,12 +293,11 @@ class Site:
         pods: Mapping[str, int] | None = None,
         spread: bool = True,
     ) -> None:
-        """Bring the cluster into this state, with today's speakers, and wait until it is at rest.
+        """Bring the cluster into this state, and wait until it is at rest.
 
         `pods` has the number for each node, by default one. Nodes that are off have none. The Services are spread
         only if the variant says so too.
         """
-        await self.use(release=False)
         wanted = Counter(
             {node: 1 if pods is None else pods[node] for node in self.stage.nodes if node not in off}
         )
@@ -481,8 +471,7 @@ async def _prepare_lab(variant: Variant, *, api_in_client: bool, released_image:
         restart_backoff_s=1.0,
         images={
             _IMAGE: Program((sys.executable, "-I", "-S", backend.__file__)),
-            **released.images(released.V0_1_0),
-            **released.images(RELEASES.get(variant.speakers, released.V0_2_0)),
+            **(released.images(RELEASES[variant.speakers]) if variant.speakers in RELEASES else {}),
         },
     )
     if not variant.helm:

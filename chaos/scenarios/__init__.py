@@ -36,16 +36,7 @@ def _all() -> Iterable[Scenario]:
     yield deaf_host.SCENARIO
     yield from kill_speaker.SCENARIOS
     yield from restart_speaker.SCENARIOS
-    yield upgrade.FROM_LATEST
-    yield upgrade.FROM_NINTH
-    yield upgrade.FROM_EIGHTH
-    yield upgrade.FROM_SEVENTH
-    yield upgrade.FROM_SIXTH
-    yield upgrade.FROM_FIFTH
-    yield upgrade.FROM_FOURTH
-    yield upgrade.FROM_THIRD
     yield upgrade.SCENARIO
-    yield upgrade.FROM_FIRST
     yield drain.SCENARIO
     yield maintenance.SCENARIO
     yield from comeback.NODE_RETURNS

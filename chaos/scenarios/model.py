@@ -110,7 +110,7 @@ class Scenario:
     settings: LabSettings = field(default_factory=LabSettings)
     """The lab's settings. Their number of nodes is ignored."""
     images: Callable[[], Mapping[str, Program]] = dict
-    """Returns the programs for further images, such as that of an earlier release."""
+    """Returns the programs for further images, such as that of the latest release."""
     lasts_s: float = 0.0
     """The default duration of the fault, or of the absence before a return. It is 0 if there is no default."""
     back_off_s: float = 0.0

@@ -1,18 +1,16 @@
 """Rings in which members hold the secret's key in one size each, and ours hold both.
 
-The others are MetalLB before and since v0.14, and speakers of the first release.
+The others are MetalLB before and since v0.14.
 """
 
 import re
 import time
-from collections.abc import Sequence
 from pathlib import Path
 
 import anyio
 import pytest
 from typing_extensions import override
 
-from chaos import released
 from gossip.wire.keyring import derive_key
 from tests.interop.network import Network, network
 from tests.interop.peers import Memberlist, Ours, Peer, build
@@ -30,7 +28,7 @@ GOODBYE_S = 4.5
 
 
 class Both(Ours):
-    """A member of today: it holds both sizes."""
+    """A member of ours: it holds both sizes."""
 
     def __init__(self, name: str, net: Network, logs: Path) -> None:
         super().__init__(name, net, logs, serf=False, tags=False, wildcard=False, wire=False)
@@ -41,45 +39,21 @@ class Both(Ours):
         return [*super().command(), "--other-size", SHORT.hex()]
 
 
-class Released(Ours):
-    """A member of the first release: it holds one."""
-
-    def __init__(self, name: str, net: Network, logs: Path, key: bytes) -> None:
-        super().__init__(name, net, logs, serf=False, tags=False, wildcard=False, wire=False)
-        self.key = key
-
-    @override
-    def command(self) -> list[str]:
-        (program,) = released.images().values()
-        source = program.environment["PYTHONPATH"]
-        return ["env", f"--chdir={source}", f"PYTHONPATH={source}", *super().command()]
-
-
 def plain(name: str, net: Network, logs: Path, version: str, key: bytes) -> Memberlist:
     made = Memberlist(name, net, logs, version=version)
     made.key = key
     return made
 
 
-RINGS = {
-    "MetalLB v0.9 and v0.14": [("0.1.7", SHORT), ("0.5.1", LONG)],
-    "MetalLB v0.9 and the release with --ring-key-size=16": [("0.1.7", SHORT), ("", SHORT)],
-    "MetalLB v0.14 and the release": [("0.5.1", LONG), ("", LONG)],
-}
-
-
-@pytest.mark.parametrize("others", RINGS.values(), ids=RINGS)
-def test_all_are_one_ring(others: Sequence[tuple[str, bytes]], tmp_path: Path) -> None:
-    for version, _ in others:
-        if version:
-            build(version)
-    names = ["ours0", "ours1", *(f"theirs{number}" for number in range(len(others)))]
+def test_all_are_one_ring(tmp_path: Path) -> None:
+    keys = {"0.1.7": SHORT, "0.5.1": LONG}
+    for version in keys:
+        build(version)
+    names = ["ours0", "ours1", "theirs0", "theirs1"]
     with network(names) as net:
         peers: list[Peer] = [Both(name, net, tmp_path) for name in names[:2]]
-        for name, (version, key) in zip(names[2:], others, strict=True):
-            peers.append(
-                plain(name, net, tmp_path, version, key) if version else Released(name, net, tmp_path, key)
-            )
+        for name, (version, key) in zip(names[2:], keys.items(), strict=True):
+            peers.append(plain(name, net, tmp_path, version, key))
         anyio.run(live, peers)
 
 

@@ -188,7 +188,7 @@ def test_kubectl_applies_the_manifest_and_the_older_one(namespace, old, flags):
 
 def test_the_manifest_stops_a_controller_without_a_lease_and_the_new_ones_wait_for_its_end(namespace):
     here = namespace()
-    here.apply(released.manifest())
+    here.apply(released.manifest(released.V0_1_0_FIRST_BUILD))
     list(here.until(len))
     here.run(here.pods()[0], "up")
     here.apply((MANIFESTS / "vipring.yaml").read_text(), image=f"vipring:{NEW}")

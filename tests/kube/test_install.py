@@ -207,7 +207,7 @@ async def withdraw_and_announce(lab: Lab, kubectl: Kubectl) -> None:
 
 
 async def restart_a_speaker_under_a_foreign_status(lab: Lab, kubectl: Kubectl) -> None:
-    """The new speaker may try to find the overwritten address in Events. No controller may repair the status before."""
+    """The new speaker starts with an overwritten address, because no controller repairs the status."""
     kubectl("delete", "deployment", "controller", "--cascade=foreground")
     await lab.api.patch(
         f"{NGINX}/status", {"status": {"loadBalancer": {"ingress": [{"ip": "198.18.7.7"}]}}}, dict
@@ -235,8 +235,7 @@ async def test_no_call_is_refused_and_no_right_is_without_use(lab: Lab, kubectl:
     with suppress(DeadlineError):
         await lab.wait(all_used, 30)
     refused = {call[:4] for call in audit.requests() if call.code in (400, 403, 422)}
-    # Only the roles of earlier releases allow this call, and the speaker does without it.
-    assert refused <= {("speaker", "list", "", "events")}
+    assert refused == set()
     assert unused() - kept == set()
 
 

@@ -4,12 +4,15 @@ This plays the main cases once; `pause` ends with a maintenance.
 bench/services.py and bench/interruptions.py play all cases, and more variants.
 """
 
+import re
+
 import pytest
 
-from bench import dns_and_edit_series
+from bench import dns_and_edit_series, series
 from chaos.relay import interruptions
 from chaos.relay.cases import CASES
-from chaos.relay.site import Variant
+from chaos.relay.play import broken_promises, describe, play
+from chaos.relay.site import CLUSTER, LOCAL, Variant, running_site
 from tests.kube.traffic_cases import play_and_judge
 
 
@@ -39,3 +42,35 @@ async def test_a_power_cut(mode):
     """`make test-kube-newest` runs this, because the relay has to recognise kube-proxy's rules."""
     broken = await play_and_judge(Variant(proxy_mode=mode), CASES, ("owner-dies", "node-returns"))
     assert not broken, "\n".join(broken)
+
+
+async def relay_objects(site):
+    """The tables, chains, sets, maps and counters that vipring has in nftables, on all nodes."""
+    found = set()
+    for node in site.up:
+        status, text = await site.lab.run(node, ["nft", "--terse", "list", "ruleset"])
+        assert status == 0, text
+        for table, body in re.findall(r"^table (\w+ vipring\w*) \{(.*?)^\}", text, re.MULTILINE | re.DOTALL):
+            found |= {f"{table} {name}" for name in re.findall(r"^\t(\w+ \S+) \{", body, re.MULTILINE)}
+    return found
+
+
+@pytest.mark.alone
+@pytest.mark.slow(seconds=120)
+@pytest.mark.timeout(600)
+async def test_a_direct_upgrade_from_0_2_0_keeps_every_address_and_ends_with_a_working_relay():
+    async with running_site(Variant(nodes=3, speakers="0.2.0")) as site:
+        addresses = await site.stage.addresses()
+        assert addresses.keys() >= {CLUSTER, LOCAL}
+        old_chain = "ip vipring_relay chain before_dnat"
+        assert old_chain in await relay_objects(site)
+
+        await site.upgrade()
+
+        assert await site.stage.addresses() == addresses
+        assert old_chain not in await relay_objects(site)
+        # Without a working relay, a maintenance resets the connections that the owner carries.
+        case = CASES["maintenance"]
+        result = await play(site, case)
+        print(*map(describe, result.figures), sep="\n")
+        assert not broken_promises(case, result, recovery_s=series.single_run_s(site.variant))

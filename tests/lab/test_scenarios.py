@@ -28,16 +28,7 @@ SLOW_S = {
     "dead-data-path-restart": 70,
     "drain": 30,
     "ring-cut": 30,
-    "upgrade": 100,
-    "upgrade-fifth": 100,
-    "upgrade-eighth": 100,
-    "upgrade-first": 70,
-    "upgrade-fourth": 100,
     "upgrade-latest": 60,
-    "upgrade-ninth": 100,
-    "upgrade-seventh": 100,
-    "upgrade-sixth": 100,
-    "upgrade-third": 100,
 }
 """The scenarios that are marked slow, and about how long each takes."""
 

@@ -5,10 +5,7 @@ from functools import partial
 from ipaddress import ip_network
 from typing import Any
 
-import msgspec
-import pytest
-
-from chaos import install, released
+from chaos import install
 from chaos.lab.lab import Lab
 from chaos.lab.settings import LabSettings
 from chaos.stage import STATUS_PORT, Stage, until
@@ -59,7 +56,7 @@ async def all_announced(stage: Stage, *, but: str = "") -> None:
 async def test_a_segment_that_is_dead_for_all_takes_no_address_of_another_with_it() -> None:
     async with Lab(3, settings=LabSettings(internal_network="mgmt", ipv6=False)) as lab:
         stage = Stage(lab)
-        await install_and_wait(stage, manifests.documents(install.vipring()))
+        await install_and_wait(stage)
 
         async def left_alone() -> bool:
             seen = (await vips(stage))[DATA].values()
@@ -79,42 +76,11 @@ async def test_a_segment_that_is_dead_for_all_takes_no_address_of_another_with_i
         await all_announced(stage)
 
 
-@pytest.mark.slow(seconds=20)
-async def test_beside_a_speaker_of_the_release_every_address_has_one_owner() -> None:
-    """It takes a node that has lost a segment for one without any address, and so do all."""
-    settings = LabSettings(internal_network="mgmt", ipv6=False, images=released.images())
-    async with Lab(3, settings=settings) as lab:
-        stage = Stage(lab)
-        old = [one for one in manifests.documents(released.manifest()) if one["kind"] == "DaemonSet"]
-        for node in stage.nodes:
-            which = {"metadata": {"labels": {"release": "old" if node == "n3" else "new"}}}
-            await lab.api.patch(f"/api/v1/nodes/{node}", which, msgspec.Raw)
-        await install_and_wait(
-            stage, [*map(restrict, manifests.documents(install.vipring())), restrict(*old, on="old")]
-        )
-        await lab.disconnect("n1")
-        await all_announced(stage, but="n1")
-        await lab.connect("n1")
-        await until("n1 has not got its address back", partial(owned, stage, "n1"), 60)
-        await all_announced(stage)
-
-
-def restrict(document: dict[str, Any], on: str = "new") -> dict[str, Any]:
-    """Restrict a DaemonSet to the nodes with this label, and return it."""
-    if document["kind"] == "DaemonSet":
-        document["metadata"]["name"] += f"-{on}"
-        template = document["spec"]["template"]
-        template["spec"]["nodeSelector"] = {"release": on}
-        template["metadata"]["labels"]["release"] = on
-        document["spec"]["selector"]["matchLabels"]["release"] = on
-    return document
-
-
-async def install_and_wait(stage: Stage, manifest: list[dict[str, Any]]) -> None:
+async def install_and_wait(stage: Stage) -> None:
     """An address on each network, announced."""
     lab = stage.lab
     await lab.apply(install.manifest("namespace.yaml"))
-    await lab.apply(manifest)
+    await lab.apply(manifests.documents(install.vipring()))
     await lab.apply([install.secret(install.random_key())])
     await lab.apply(manifests.documents(install.pool_config(*POOLS)))
     await lab.apply(install.echo_objects(stage.nodes, {"data": (DATA,), "mgmt": (MGMT,)}))

@@ -17,7 +17,6 @@
 {{- end }}
 {{- end -}}
 
-{{/* A variable, because image.tag may name an earlier release, which would refuse the flag. */}}
 {{- define "vipring.https.env" -}}
 {{- with (include "vipring.values" (first .) | fromJson).prometheus.secureMetricsPort }}
 - {name: VIPRING_SECURE_METRICS_PORT, value: {{ quote . }}}

@@ -1,7 +1,6 @@
 """`python -m bench` adds the version and the load average to each result, and never loses an earlier one."""
 
 import json
-import shlex
 
 import pytest
 
@@ -42,13 +41,3 @@ def test_a_wrong_path_is_refused_before_the_first_part(tmp_path, monkeypatch):
     monkeypatch.setattr(bench, "run", lambda _: pytest.fail("a part has begun"))
     with pytest.raises(SystemExit):
         bench.main([f"--traefik={tmp_path / 'missing'}"])
-
-
-@pytest.mark.parametrize("name", bench.REMOVED)
-def test_a_removed_check_names_what_exists_instead_and_runs_nothing(name, monkeypatch, capsys):
-    monkeypatch.setattr(bench, "run", lambda _: pytest.fail("a part has begun"))
-    with pytest.raises(SystemExit, match="2"):
-        bench.main(["outages", name])
-    (line,) = capsys.readouterr().err.splitlines()
-    for instead in shlex.split(line.split("`")[1])[-1].removeprefix("ARGS=").split():
-        assert instead in bench.commands() or (bench.ROOT / instead).exists()

@@ -54,7 +54,6 @@ def test_wrong_usage_names_the_option_and_what_is_allowed(
             "vip-on-lo",
             "kernels answer NDP only for addresses of the interface that is asked, and never for those on lo",
         ),
-        ("upgrade-first", "speakers of 2f8cadb announce no IPv6 address"),
     ],
 )
 def test_a_fault_that_ipv6_does_not_have_is_refused_in_one_line(
