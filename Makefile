@@ -213,7 +213,7 @@ test-interop: setup  ## rings with memberlist and serf, and BGP with routers
 test-bgp: setup  ## BGP with FRR, BIRD and GoBGP in every combination
 	VIPRING_WHOLE_BGP=1 $(BIN)/python -m pytest -m interop tests/interop/bgp $(ARGS)
 
-kube-programs: $(STAMP)  ## build Kubernetes for test-kube
+kube-programs: $(STAMP)  ## install or build Kubernetes for test-kube
 	$(BIN)/python -m chaos.lab.kubernetes.programs
 
 kube-tools: $(STAMP)  ## install Helm, kubectl, kustomize and actionlint

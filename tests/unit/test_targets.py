@@ -116,7 +116,6 @@ def ci(tmp_path):
         (tmp_path / "calls").write_text("")
         variables = {
             "VIPRING_SAMPLE": sample,
-            "KUBEBUILDER_ASSETS": "given",
             "FAIL": fail,
             "CI_BUDGET_S": budget,
             "REBUILD": rebuild,

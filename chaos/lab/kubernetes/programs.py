@@ -1,7 +1,7 @@
-"""The programs of a real control plane: found on this machine, or built once by Go.
+"""The programs of a real control plane: found on this machine, installed from conda-forge, or built once by Go.
 
-`python -m chaos.lab.kubernetes.programs` says where they are, and builds what is missing. It looks in the directories
-$KUBEBUILDER_ASSETS and $VIPRING_CONTROLPLANE, in the cache that it fills, and in $PATH.
+`python -m chaos.lab.kubernetes.programs` says where they are, and provides what is missing. It looks in the
+directories $KUBEBUILDER_ASSETS and $VIPRING_CONTROLPLANE, in the cache that it fills, and in $PATH.
 With the argument `tools`, it provides Helm and the other small `TOOLS` instead, and with `nodes` the `NODE_PROGRAMS`.
 With `release VERSION`, it builds that Kubernetes, and prints a directory for $KUBEBUILDER_ASSETS.
 """
@@ -13,7 +13,8 @@ import shutil
 import subprocess
 import sys
 import tempfile
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -41,6 +42,17 @@ NODE_PROGRAMS: Final = {
 """What a lab with real kubelets needs beside those."""
 _KNOWN: Final = PROGRAMS | NODE_PROGRAMS | {"kubectl": KUBERNETES._replace(package="/cmd/kubectl")}
 """kubectl is built only when a benchmark needs it and the machine has none."""
+
+_PACKAGES: Final = ("kubernetes-server=1.34.3", "kubernetes-node=1.34.3")
+"""conda-forge's Kubernetes, which saves about 7 minutes of building. It has neither etcd nor kubectl."""
+_PACKAGED: Final = (
+    "kube-apiserver",
+    "kube-controller-manager",
+    "kube-proxy",
+    "kube-scheduler",
+    "kubelet",
+    "kubeadm",
+)
 
 
 class Tool(NamedTuple):
@@ -85,11 +97,17 @@ ON_PATH: Final = CACHE / "bin"
 
 
 def program(name: str, source: Source | None = None) -> Path:
-    """Where a program is; it is built if it is nowhere. `source` is for one that this file does not list."""
+    """Where a program is. If it is nowhere, it is installed from conda-forge, or else built. Raises LabError.
+
+    `source` is for a program that this file does not list.
+    """
     given = [os.environ.get(variable, "") for variable in ("KUBEBUILDER_ASSETS", "VIPRING_CONTROLPLANE")]
     places = [*given, str(CACHE), os.environ.get("PATH", "")]
     if found := shutil.which(name, path=os.pathsep.join(place for place in places if place)):
         return Path(found).absolute()
+    with _locked(CACHE / "lock"):
+        if name in _PACKAGED and not (CACHE / name).exists():
+            _install(_PACKAGES, {packaged: CACHE / packaged for packaged in _PACKAGED})
     _build_once(name, source or _KNOWN[name], CACHE)
     return CACHE / name
 
@@ -103,10 +121,17 @@ def release(version: str) -> Path:
     return directory
 
 
-def _build_once(name: str, source: Source, directory: Path) -> None:
-    directory.mkdir(parents=True, exist_ok=True)
-    with (directory / "lock").open("w") as lock:
+@contextmanager
+def _locked(file: Path) -> Iterator[None]:
+    """Keep other processes from providing the same program meanwhile."""
+    file.parent.mkdir(parents=True, exist_ok=True)
+    with file.open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+def _build_once(name: str, source: Source, directory: Path) -> None:
+    with _locked(directory / "lock"):
         if not (directory / name).exists():
             _build(name, source, directory)
 
@@ -116,12 +141,10 @@ def tool(name: str) -> Path:
     wanted = TOOLS[name]
     path = CACHE / f"{wanted.program}-{wanted.version}"
     if not path.exists():
-        CACHE.mkdir(parents=True, exist_ok=True)
-        with (CACHE / f"{path.name}.lock").open("w") as lock:
-            fcntl.flock(lock, fcntl.LOCK_EX)
+        with _locked(CACHE / f"{path.name}.lock"):
             if path.exists():
                 return path
-            if not _install(wanted, path):
+            if not _install([wanted.package], {wanted.program: path}):
                 if wanted.source is None:
                     raise LabError(
                         f"{name} is missing: it needs micromamba, which installs {wanted.package} from conda-forge; "
@@ -142,8 +165,8 @@ def _link(name: str) -> Path:
     return link
 
 
-def _install(wanted: Tool, path: Path) -> bool:
-    """Copy the program out of its conda-forge package. False without micromamba, or where that fails."""
+def _install(packages: Iterable[str], paths: Mapping[str, Path]) -> bool:
+    """Copy programs out of conda-forge packages to these paths. False without micromamba, or where that fails."""
     micromamba = shutil.which("micromamba")
     if micromamba is None:
         return False
@@ -159,9 +182,10 @@ def _install(wanted: Tool, path: Path) -> bool:
             f"--prefix={prefix}",
         ]
         channel = ["--override-channels", "-c", "conda-forge"]
-        if subprocess.run([*create, *channel, wanted.package], check=False).returncode:
+        if subprocess.run([*create, *channel, *packages], check=False).returncode:
             return False
-        (prefix / "bin" / wanted.program).rename(path)
+        for name, path in paths.items():
+            (prefix / "bin" / name).rename(path)
     return True
 
 
