@@ -77,8 +77,10 @@ async def _addresses(lab: Lab) -> dict[str, str]:
 def _workloads(traefik: Path) -> Iterator[Object]:
     """Traefik and the Deployments of nginx, without Services."""
     with_services = objects.traefik(traefik, {LOCAL: "", CLUSTER: ""}, _LAYOUT.nodes)
-    yield from (each for each in with_services if each["kind"] != "Service")
-    yield from (each for each in objects.application(_LAYOUT.nodes) if each["kind"] == "ConfigMap")
+    yield from (document for document in with_services if document["kind"] != "Service")
+    yield from (
+        document for document in objects.application(_LAYOUT.nodes) if document["kind"] == "ConfigMap"
+    )
     for name, replicas in _REPLICAS.items():
         yield objects.nginx(name, replicas)
 
@@ -107,10 +109,12 @@ async def _install(site: Site, traefik: Path) -> None:
 
 async def _start_workloads(lab: Lab, workloads: Sequence[Object]) -> None:
     """Cordons bring a single replica to _SINGLE_NODE. A selector would tie it there, which changes its forecast."""
-    singles = [each for each in workloads if each.get("spec", {}).get("replicas") == 1]
+    singles = [workload for workload in workloads if workload.get("spec", {}).get("replicas") == 1]
     others = [node for node in lab.nodes if node != _SINGLE_NODE]
     await _kubectl(lab, "cordon", *others)
-    await lab.apply(each for each in workloads if each["kind"] != "Deployment" or each in singles)
+    await lab.apply(
+        workload for workload in workloads if workload["kind"] != "Deployment" or workload in singles
+    )
     await _rolled_out(lab, "default")
     await _kubectl(lab, "uncordon", *others)
     await lab.apply(workloads)
@@ -165,8 +169,8 @@ def main() -> int:
         anyio.run(record, install.manifest("example-bundle.json.gz"))
     except* (ChaosError, LabError, ClusterError) as group:
         failures = group.exceptions
-    for each in failures:
-        print(f"failed: {each}", file=sys.stderr)
+    for failure in failures:
+        print(f"failed: {failure}", file=sys.stderr)
     return 1 if failures else 0
 
 

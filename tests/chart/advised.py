@@ -38,11 +38,11 @@ def examples(text: str) -> list[dict]:
 
 def values_in(documents: list[dict]) -> dict:
     """Join the blocks of values. Each has top-level keys of its own."""
-    return {key: value for each in documents if "kind" not in each for key, value in each.items()}
+    return {key: value for document in documents if "kind" not in document for key, value in document.items()}
 
 
 def only(documents, kind: str) -> dict:
-    (found,) = (each for each in documents if each.get("kind") == kind)
+    (found,) = (document for document in documents if document.get("kind") == kind)
     return found
 
 
@@ -53,7 +53,7 @@ def installation(helm: Helm) -> list[dict]:
     words = (CHART if word.startswith("oci://") else word for word in shlex.split(command))
     texts = [helm("template", *words, "--no-hooks")]
     texts += map(page, re.findall(r"^kubectl apply -f (\S+)", readme, re.MULTILINE))
-    return [each for text in texts for each in objects(text).values()]
+    return [document for text in texts for document in objects(text).values()]
 
 
 class Advised(Applications):
@@ -63,7 +63,7 @@ class Advised(Applications):
         super().__init__(Cluster(len(NODES), 0, reporters=PARTS["reporter"]))
         for resource in ("ipaddresspools", "l2advertisements", "bgpadvertisements", "bgppeers"):
             self.lists[resource].clear()
-        named = {f"{each['kind']}/{each['metadata']['name']}": each for each in installed}
+        named = {f"{document['kind']}/{document['metadata']['name']}": document for document in installed}
         for part in PARTS:
             self._run_part(part, workload(named, part))
         pool = only(installed, "IPAddressPool")
@@ -87,15 +87,15 @@ class Advised(Applications):
 
     def selected_pods(self, query: dict[str, str]) -> list[dict]:
         """Answer a list of Pods that has a label selector."""
-        wanted = {tuple(each.split("=")) for each in query["labelSelector"].split(",")}
-        return [each for each in self.lists["pods"].values() if wanted <= each["metadata"]["labels"].items()]
+        wanted = {tuple(term.split("=")) for term in query["labelSelector"].split(",")}
+        return [pod for pod in self.lists["pods"].values() if wanted <= pod["metadata"]["labels"].items()]
 
     def apply(self, *documents: dict) -> None:
-        for each in documents:
-            meta = each["metadata"]
+        for document in documents:
+            meta = document["metadata"]
             key = f"{meta.get('namespace', 'default')}/{meta['name']}"
-            body = {name: part for name, part in each.items() if name != "metadata"}
-            stored = self.put(f"{each['kind'].lower()}s", key, meta.get("labels"), **body)
+            body = {name: part for name, part in document.items() if name != "metadata"}
+            stored = self.put(f"{document['kind'].lower()}s", key, meta.get("labels"), **body)
             stored["metadata"] |= meta
 
     def deploy(self, deployment: dict, **more) -> None:
@@ -122,9 +122,9 @@ def _traefik(cluster: Advised, namespace: str, values: dict) -> None:
     if providers:
         flags.append("--providers.file.directory=/etc/traefik/dynamic")
         extra.append({"name": "file-provider", "type": "configMap", "mountPath": "/etc/traefik/dynamic"})
-    for each in extra:
-        volumes.append({"name": each["name"], each["type"]: {"name": each["name"]}})
-        mounts.append({"name": each["name"], "mountPath": each["mountPath"]})
+    for volume in extra:
+        volumes.append({"name": volume["name"], volume["type"]: {"name": volume["name"]}})
+        mounts.append({"name": volume["name"], "mountPath": volume["mountPath"]})
     container = {"args": flags, "volumeMounts": mounts, "lifecycle": deployment["lifecycle"]}
     pod = {
         "containers": [container],
@@ -181,4 +181,4 @@ def envoy_gateway(cluster: Advised, text: str) -> None:
     local = {"externalTrafficPolicy": "Local"}
     cluster.run("envoy/edge", proxy["replicas"], labels, proxy["pod"], address=FRONT_ADDRESS, service=local)
     cluster.put("gateways", "default/edge", status={"addresses": [{"value": FRONT_ADDRESS}]})
-    cluster.apply(*(each for each in documents if "kind" in each))
+    cluster.apply(*(document for document in documents if "kind" in document))

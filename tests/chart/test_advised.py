@@ -55,7 +55,7 @@ def follow(installed, tmp_path):
         # The speakers announce what the election decides for these objects.
         run("doctor", f"--bundle={tmp_path / 'bundle'}")
         snapshot = bundle.read_snapshot(tmp_path / "bundle")
-        users = {each.addresses[0]: (each.key,) for each in snapshot.services}
+        users = {service.addresses[0]: (service.key,) for service in snapshot.services}
         announce(cluster.cluster, snapshot.topology, users)
         return run
 

@@ -36,7 +36,7 @@ EVERY = [remedy for table in Remedy.__subclasses__() for remedy in table]
 
 
 def test_every_session_error_and_allocation_error_has_a_remedy():
-    assert {each.value for each in Session} == set(Fault)
+    assert {remedy.value for remedy in Session} == set(Fault)
     assert [code for code in PendingCode if Allocation.of(code) is None] == []
 
 
@@ -49,23 +49,29 @@ def test_every_reason_that_can_leave_an_address_without_a_node_has_a_remedy():
         Reason.API_SERVER_NOT_READY,
         Reason.SHARED_WITH_SELECTOR,
     }
-    assert {each for each in Reason if Announcement.of(each) is None} == harmless
+    assert {reason for reason in Reason if Announcement.of(reason) is None} == harmless
 
 
 def test_every_problem_of_a_service_has_a_remedy():
     tree = ast.parse((ROOT / "speaker/decide/diagnosis.py").read_text())
-    deciding = [each for each in tree.body if getattr(each, "name", "") in ("_problem", "address_problem")]
-    returns = (each for function in deciding for each in ast.walk(function) if isinstance(each, ast.Return))
-    constants = (each.value for one in returns for each in ast.walk(one) if isinstance(each, ast.Constant))
-    assert {each for each in constants if isinstance(each, str)} == set(OF_PROBLEMS)
+    deciding = [
+        definition
+        for definition in tree.body
+        if getattr(definition, "name", "") in ("_problem", "address_problem")
+    ]
+    returns = (part for function in deciding for part in ast.walk(function) if isinstance(part, ast.Return))
+    constants = (
+        part.value for statement in returns for part in ast.walk(statement) if isinstance(part, ast.Constant)
+    )
+    assert {value for value in constants if isinstance(value, str)} == set(OF_PROBLEMS)
 
 
 def test_every_allocation_error_names_its_remedy():
     calls = [
-        (path.name, each)
+        (path.name, part)
         for path in (ROOT / "controller").glob("*.py")
-        for each in ast.walk(ast.parse(path.read_text()))
-        if isinstance(each, ast.Call) and getattr(each.func, "id", "") == "AllocationError"
+        for part in ast.walk(ast.parse(path.read_text()))
+        if isinstance(part, ast.Call) and getattr(part.func, "id", "") == "AllocationError"
     ]
     assert calls
     assert [
@@ -84,13 +90,13 @@ def test_a_remedy_is_in_whole_sentences_and_does_not_just_point_elsewhere(remedy
 def test_a_remedy_with_long_names_fits_into_an_event_beside_its_cause():
     name = "n" * 63
     names = Advice(EVERY[0], f"{name}/{name}", (name,), name, (name,), name, now=name, name=name)
-    assert max(len(replace(names, remedy=each).text) for each in EVERY) < MAX_MESSAGE - 400
+    assert max(len(replace(names, remedy=remedy).text) for remedy in EVERY) < MAX_MESSAGE - 400
 
 
 def test_the_manual_has_every_remedy():
     page = (DOCS / "reference/trouble.md").read_text()
     assert set(TABLES.values()) == set(Remedy.__subclasses__())
-    assert [each for each in EVERY if Advice(each).text not in page] == []
+    assert [remedy for remedy in EVERY if Advice(remedy).text not in page] == []
 
 
 def test_users_text_stays_text():
@@ -178,8 +184,8 @@ def allocate(readings, services):
     core.no_pool = no_pool("lb")
     for objects in readings:
         core.take_config(sources(*objects).update_reading().found if objects else MISSING)
-    for each in services:
-        core.set_service(each)
+    for requested in services:
+        core.set_service(requested)
     core.set_synced()
     events = [event for step in settle(core) for event in step.events if event.reason == "AllocationFailed"]
     return core, events
@@ -208,8 +214,8 @@ def speaker(*objects, policy="Cluster", pods=("n3",), ready=True, nodes=(), memb
     made = Decider(node="n1", order=Order.CURRENT)
     made.set_config(config(pool(name="lan"), *objects))
     made.configured_by = ObjectReference("IPAddressPool", "lan", "lb")
-    for each in (node("n1"), node("n2"), node("n3"), *nodes):
-        made.set_node(each)
+    for known in (node("n1"), node("n2"), node("n3"), *nodes):
+        made.set_node(known)
     made.set_members(members, "joined")
     made.set_service(edited(service("web", str(VIP), policy=policy), {"spec selector": {"app": "ngnix"}}))
     made.set_slice(piece("web", *pods, ready=ready))

@@ -13,7 +13,7 @@ from cluster.remedies.sessions import Session
 
 PAGE: Final = "docs/reference/trouble.md"
 TABLES: Final[dict[str, type[Remedy]]] = {
-    each.__name__: each for each in (Allocation, Announcement, Owner, Placement, Session, Start)
+    kind.__name__: kind for kind in (Allocation, Announcement, Owner, Placement, Session, Start)
 }
 _MARKED: Final = re.compile(r"(<!-- make generate writes: (\w+) -->\n).*?(<!-- end -->)", re.DOTALL)
 
@@ -24,5 +24,5 @@ def filled(page: str) -> str:
 
 
 def _table(remedies: type[Remedy]) -> str:
-    rows = (f"| `{each.symptom}` | {Advice(each).text} |" for each in remedies)
+    rows = (f"| `{remedy.symptom}` | {Advice(remedy).text} |" for remedy in remedies)
     return "\n".join(("| The message contains | What to do |", "|---|---|", *rows))
