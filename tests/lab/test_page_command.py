@@ -10,10 +10,11 @@ import pytest
 from tests import clusters
 from tests.lab.support.page_process import overview, running
 from vipring.health import bundle
+from vipring.kube import bundlefile
 
 
 def test_ctrl_c_ends_the_command_quietly(tmp_path):
-    bundle.write(tmp_path / "bundle", bundle.Bundle(snapshot=clusters.snapshot()))
+    bundlefile.write(tmp_path / "bundle", bundle.Bundle(snapshot=clusters.snapshot()))
     with running("ui", "--port", "0", "--from", str(tmp_path / "bundle")) as (process, url):
         assert overview(url)["verdict"] == "well"
         process.send_signal(signal.SIGINT)

@@ -28,6 +28,7 @@ from vipring.history.model import (
     Unannounced,
     Wait,
 )
+from vipring.kube import bundlefile
 from vipring.ui import server
 from vipring.ui.board import OVERVIEW, TIMELINE, About, Board
 from vipring.ui.documents import history
@@ -325,7 +326,7 @@ async def test_a_spread_address_shows_its_shares_and_they_stay_open(browser):
 
 async def test_a_bundle_is_shown_as_a_record(browser, tmp_path):
     file = tmp_path / "report.json.gz"
-    bundle.write(file, bundle.Bundle(snapshot=clusters.snapshot(dead=["n2"])))
+    bundlefile.write(file, bundle.Bundle(snapshot=clusters.snapshot(dead=["n2"])))
     async with (
         served.page(tmp_path / "no-kubeconfig", tmp_path / "log", "--port", "0", "--from", str(file)) as url,
         tab(browser, url) as page,

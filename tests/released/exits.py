@@ -13,6 +13,7 @@ from tests.released.source import ROOT
 from vipring.cli import app
 from vipring.health import bundle
 from vipring.health.overview import EXIT_STATUS
+from vipring.kube import bundlefile
 
 BUNDLE = Path(__file__).with_name("bundle-47aa9022.json.gz")
 """What `vipring doctor --connect --bundle` of that commit wrote in a lab."""
@@ -93,7 +94,7 @@ def statuses() -> list[str]:
 def _files(directory: Path) -> dict[str, Path]:
     files = {name: directory / name for name in ("INVALID", "MISSING", "WELL")}
     files["INVALID"].write_text(_INVALID, encoding="utf-8")
-    bundle.write(files["WELL"], bundle.Bundle(snapshot=clusters.snapshot()))
+    bundlefile.write(files["WELL"], bundle.Bundle(snapshot=clusters.snapshot()))
     return {**files, "BUNDLE": BUNDLE, "CONFIGMAP": ROOT / "manifests/example-config.yaml"}
 
 
