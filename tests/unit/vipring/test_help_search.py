@@ -11,7 +11,9 @@ from vipring.cli import app
 PAGES = {
     "decisions/001-pools.md": "# 001: Pools are stored\n",
     "guide/services.md": "# Services\n\n## Add a pool\n",
-    "reference/bgp.md": "# BGP\n\n## AS path prepending\n\n## A pool (for DNS)\n\n```\n# a pool in code\n```\n\n## DNAT\n",
+    "reference/bgp.md": (
+        "# BGP\n\n## AS path prepending\n\n## A pool (for DNS)\n\n```\n# a pool in code\n```\n\n## DNAT\n"
+    ),
     "reference/trouble.md": "# Troubleshooting\n\n## A Service stays pending\n\nLook.\n\n### UnknownPool\n",
 }
 
