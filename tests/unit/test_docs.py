@@ -53,13 +53,14 @@ def test_no_page_lies_beside_the_parts_of_the_manual() -> None:
 
 def test_the_index_of_limits_names_every_section_of_limits() -> None:
     index = LIMITS / "README.md"
+    pages = set(LIMITS.glob("*.md")) - {index}
     sections = {
         f"{page.name}#{anchor_of(heading)}"
-        for page in set(LIMITS.glob("*.md")) - {index}
+        for page in pages
         for heading in re.findall(r"^## (.+)", page.read_text(), re.MULTILINE)
     }
     assert len(sections) > 20
-    assert sections - set(links(index)) == set()
+    assert {*sections, *(page.name for page in pages)} - set(links(index)) == set()
 
 
 def test_no_other_page_has_its_own_section_of_limits() -> None:
