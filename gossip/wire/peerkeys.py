@@ -92,17 +92,15 @@ class PeerKeys:
     def guess_key(self, peer: Endpoint, *, ours: bool) -> None:
         """Guess the encryption key of a member that has just joined at `peer`, or whose program may have changed.
 
-        `ours` means that the member runs vipring. It then holds the key of the message that introduced it, unless that
-        key is meant only for other programs (`ForeignKey`). For any other member, the stored key may be that of an
-        earlier process, so it is dropped unless the message came from the member's own host.
+        `ours` means that the member runs vipring. It then holds the key of the message that introduced it. For any
+        other member, the stored key may be that of an earlier process, so it is dropped unless the message came from
+        the member's own host.
         """
-        ring = self._keyring
         (told_by, key) = self._latest
         if ours:
             self._plain.discard(peer)
-            if ring.incoming and self.last(peer) in (None, *ring.foreign):
-                self._peers.pop(peer, None)
-                self._remember(peer, ring.keys[0] if key in ring.foreign else key)
+            if self._keyring.incoming and peer not in self._peers:
+                self._remember(peer, key)
             return
         if len(self._plain) >= self._most:
             self._plain.clear()

@@ -169,7 +169,7 @@ class RelayedRoutes:
         self._node = node
         self._reports: dict[str, RelayReport | None] = {}
         self._unreported: set[str] = set()
-        """The members whose software does not advertise a relay state."""
+        """The members that advertise no relay state, because they run MetalLB."""
         self._without_relay: dict[int, set[str]] = {4: set(), 6: set()}
         self._services: dict[int, set[str]] = {4: set(), 6: set()}
         self._reached: dict[int, bool] = {}

@@ -46,7 +46,7 @@ class RelayReport(NamedTuple):
 NO_RELAY: Final = RelayReport()
 
 RelayReports: TypeAlias = Mapping[str, RelayReport | None]
-"""The relay state of each ring member, by name. None for a speaker whose software does not advertise it."""
+"""The relay state of each ring member, by name. None for MetalLB's speakers."""
 
 
 class HopSegment(NamedTuple):

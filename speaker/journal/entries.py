@@ -52,7 +52,7 @@ class NodeEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True
     `WaitStatus`, `relay`, or empty for nothing.
     * connectionsReset: dated when this node ended the first connection of the dead node `name`. `detail` has counts by
     `speaker.relay.resetting.resetcounts.ResetKind`, such as `apiServer=3`. `unanswered:2` means that two of the clients
-    never answered. It uses a colon, because release 0.5.0 adds up all items with `=`.
+    never answered. It has a colon, because it is not one of the counts that add up to the total.
     """
 
     at: float

@@ -87,7 +87,7 @@ def metas() -> list[bytes]:
     segments = (b"abcd", b"efgh")
     return [
         Meta(software="vipring", version="0.1.0").encode(),
-        Meta(software="vipring", version="0.1.0", draining=True, eligible=False, segments=segments).encode(),
+        Meta(software="vipring", version="0.1.0", eligible=False, segments=segments).encode(),
         b"\xff\x80",
         b"",
     ]

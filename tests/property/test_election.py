@@ -46,7 +46,6 @@ class Incremental(RuleBasedStateMachine):
         self.order = order
         self.alike = False
         self.maintenance = True
-        self.by_segment = True
         self.lost: dict[str, frozenset[Network]] = {}
         self.election = Election(order)
         self.services: dict[str, ServiceView] = {}
@@ -95,24 +94,18 @@ class Incremental(RuleBasedStateMachine):
         order=st.sampled_from(Order),
         alike=st.booleans(),
         maintenance=st.booleans(),
-        by_segment=st.booleans(),
         keys=st.permutations(["a/1", "a/2", "b/1"]),
     )
-    def set_algorithm(
-        self, order: Order, alike: bool, maintenance: bool, by_segment: bool, keys: list[str]
-    ) -> None:
+    def set_algorithm(self, order: Order, alike: bool, maintenance: bool, keys: list[str]) -> None:
         self.order = order
         self.alike = alike
         self.maintenance = maintenance
-        self.by_segment = by_segment
         self.check(self.speak(self.election))
         for key in keys:
             self.check(self.election.renew(key))
 
     def speak(self, election: Election) -> set[Address]:
-        return election.set_algorithm(
-            self.order, serving_alike=self.alike, maintenance=self.maintenance, by_segment=self.by_segment
-        )
+        return election.set_algorithm(self.order, serving_alike=self.alike, maintenance=self.maintenance)
 
     @invariant()
     def same_as_from_scratch(self) -> None:

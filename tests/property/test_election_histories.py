@@ -28,7 +28,7 @@ class History:
         self.nodes = {}
         self.lost = {}
         self.members = None
-        self.algorithm = {"serving_alike": False, "maintenance": True, "by_segment": True}
+        self.algorithm = {"serving_alike": False, "maintenance": True}
 
     def chance(self, share):
         return self.rng.random() < share
@@ -98,7 +98,7 @@ class History:
         return (
             (self.members is None or name in self.members)
             and (self.order is Order.V09 or (node and not node.excluded and not node.network_unavailable))
-            and not any(address in one if self.algorithm["by_segment"] else one.version == 4 for one in lost)
+            and not any(address in prefix for prefix in lost)
         )
 
     def penalty(self, name):

@@ -1,5 +1,9 @@
-"""What speakers of the first release send each other, byte for byte: they share a ring and a segment with today's."""
+"""What speakers of 0.10.0 send each other, byte for byte: they share a ring and a segment with today's."""
 
+from dataclasses import replace
+from ipaddress import ip_network
+
+import msgpack
 import pytest
 
 from announcer.layer2.wire import arp
@@ -8,6 +12,7 @@ from announcer.layer2.wire.signed import FLAG_GO, Kind, Signer, claim_key
 from gossip.meta import Meta
 from gossip.wire.keyring import derive_key
 from gossip.wire.messages import Dead, Suspect, encode
+from speaker.ring.members import lost_by
 
 MAC = bytes.fromhex("020000000001")
 VIP = bytes([198, 18, 1, 0])
@@ -41,11 +46,73 @@ def test_signed_frames(kind, flags, nonce, trailer):
     assert (frame[:42], frame[42:].hex()) == (arp.encode(FRAME)[:42], trailer)
 
 
-def test_what_a_member_says_of_itself():
-    meta = Meta(software="vipring", version="0.1.0", instance=NONCE)
-    assert meta.encode().hex() == (
-        "7669703186a164c2a165c3a167a0a169a80001020304050607a173a776697072696e67a176a5302e312e30"
-    )
+SEGMENT = ip_network("198.18.1.0/24")
+API_ADDRESS = ip_network("2001:2::1/128")
+HEALTHY = Meta(software="vipring", version="0.10.0", instance=NONCE, order="current")
+EVERY_FIELD = replace(
+    HEALTHY,
+    order_given=True,
+    ignores_label=True,
+    always_ignores_label=True,
+    label_inherited=True,
+    heeds_cordon=True,
+    lost=(API_ADDRESS,),
+    api_yielded=(API_ADDRESS,),
+    relays=(4, 6),
+    unproven=(7,),
+    kube_proxy=(4,),
+    waiting=True,
+    gave_up=True,
+    segments=(b"pool",),
+    lossy=True,
+    lossy_peer=9,
+    api_unready=True,
+)
+IDENTITY = "a169a80001020304050607 a173a776697072696e67 a176a6302e31302e30 a16fa763757272656e74"
+"""The instance, software, version and order in each of the following."""
+
+
+@pytest.mark.parametrize(
+    ("sent", "meta", "lost"),
+    [
+        pytest.param(
+            f"76697031 8a a164c2 a165c3 a167a0 {IDENTITY} a26f67c2 a16c90 a17290",
+            HEALTHY,
+            set(),
+            id="healthy",
+        ),
+        pytest.param(
+            f"76697031 8a a164c2 a165c2 a167a0 {IDENTITY} a26f67c2 a16c90 a17290",
+            replace(HEALTHY, eligible=False),
+            None,
+            id="ineligible",
+        ),
+        pytest.param(
+            f"76697031 8a a164c2 a165c2 a167a0 {IDENTITY} a26f67c2 a16c91a5c612010018 a17290",
+            replace(HEALTHY, eligible=False, lost=(SEGMENT,)),
+            {SEGMENT},
+            id="a lost IPv4 prefix clears the flag",
+        ),
+        pytest.param(
+            f"76697031 de0016 a164c2 a165c3 a167a4706f6f6c {IDENTITY} a26f67c3 a178c3 a27861c3 a27869c3 a163c3"
+            "a16c91b12001000200000000000000000000000180 a2617991b12001000200000000000000000000000180"
+            "a172920406 a272759107 a16b9104 a177c3 a27778c3 a179c3 a161c3 a2797009",
+            EVERY_FIELD,
+            {API_ADDRESS},
+            id="every field",
+        ),
+    ],
+)
+def test_the_metadata_of_a_member(sent, meta, lost):
+    released = bytes.fromhex(sent)
+    assert Meta.decode(released) == meta
+    assert lost_by(meta) == lost
+    # 0.10.0 always sends the key `d` as false, and takes a missing one for that.
+    assert {**keys_of(meta.encode()), b"d": False} == keys_of(released)
+
+
+def keys_of(encoded):
+    return msgpack.unpackb(encoded.removeprefix(b"vip1"), raw=True)
 
 
 @pytest.mark.parametrize(("message", "kind"), [(Suspect, "03"), (Dead, "05")])

@@ -41,13 +41,12 @@ def test_every_session_error_and_allocation_error_has_a_remedy():
 
 
 def test_every_reason_that_can_leave_an_address_without_a_node_has_a_remedy():
-    # These leave another node, or reach the election as another reason, or come only from earlier releases.
+    # These leave another node, or reach the election as another reason.
     harmless = {
         Reason.NOT_OWNER,
         Reason.NODE_IN_MAINTENANCE,
         Reason.PACKET_LOSS,
         Reason.API_SERVER_NOT_READY,
-        Reason.SHARED_WITH_SELECTOR,
     }
     assert {reason for reason in Reason if Announcement.of(reason) is None} == harmless
 

@@ -299,8 +299,7 @@ class ClaimBook:
 
         The member keeps answering until it sees this node announce the address, but this node's broadcasts may not
         reach it. Nor does its handover time out, because it sees that this node is alive on that interface. So it gets
-        a unicast announcement. A successor older than 0.4.0 sends none, which can leave two owners until it is
-        updated.
+        a unicast announcement.
         """
         claim = self._claims.get(address)
         if claim is None:

@@ -65,7 +65,7 @@ FLAG_UNSURE: Final = 1
 class Notice(IntEnum):
     """What a member knows of an address's past. The value is sent as the flags of a Kind.QUESTION.
 
-    Such a probe has a signature over its target in place of the nonce. Speakers before 0.10.0 take it for any probe.
+    Such a probe has a signature over its target in place of the nonce.
     """
 
     ANNOUNCED = 2
@@ -127,9 +127,9 @@ class Signer:
     The first of `keys` is the primary key, which signs by default. Signatures by any of them are accepted. Without
     keys, frames still get a trailer, but anyone can forge it.
 
-    Another member might know just one of the keys: during a secret rotation, a new speaker has only the new secret,
-    and another release might derive a key of only one length from a secret. So a unicast frame is signed with the key
-    that its receiver uses, and a broadcast is sent once for each key that a receiver uses.
+    Another member might know only some of the keys: during a secret rotation, a new speaker has only the new secret.
+    So a unicast frame is signed with the key that its receiver uses, and a broadcast is sent once for each key that a
+    receiver uses.
     """
 
     def __init__(self, name: str, keys: Sequence[bytes], wire: Wire = arp) -> None:

@@ -132,10 +132,9 @@ PREFIXES = st.one_of(
         Meta,
         software=st.text(st.characters(codec="ascii"), max_size=50),
         version=st.text(st.characters(codec="utf-8"), max_size=20),
-        draining=st.booleans(),
         eligible=st.booleans(),
         segments=st.lists(st.binary(min_size=4, max_size=4), max_size=50).map(tuple),
-        lost=st.none() | st.lists(PREFIXES, max_size=5).map(tuple),
+        lost=st.lists(PREFIXES, max_size=5).map(tuple),
     )
 )
 def test_any_meta_comes_back(meta: Meta) -> None:

@@ -73,16 +73,15 @@ def bound_of(fault: Fault) -> Bound:
 class Near:
     """The faults of a schedule as they are played, and what bound they leave."""
 
-    def __init__(self, *, by_segment: bool) -> None:
-        self._by_segment = by_segment
+    def __init__(self) -> None:
         self._until: dict[Fault, float] = {}
         """Until when each counts as near; without end while it lasts."""
         self._bursts: list[tuple[float, float]] = []
         """When each burst of loss begins and ends."""
 
     def _concerns(self, fault: Fault, lan: int) -> bool:
-        """What befalls one segment leaves the other alone, where every speaker knows of segments."""
-        return not (self._by_segment and fault.kind in OF_ONE and fault.lan != lan)
+        """What befalls one segment leaves the other alone."""
+        return not (fault.kind in OF_ONE and fault.lan != lan)
 
     def begins(self, fault: Fault) -> None:
         """A fault that lasts begins."""

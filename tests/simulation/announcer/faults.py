@@ -62,7 +62,7 @@ class Trial:
         self.schedule = schedule
         kinds = {fault.kind for fault in schedule.faults}
         self.calm = kinds <= {"plain", *OF_API} and not schedule.loss
-        self.near = Near(by_segment=not schedule.released)
+        self.near = Near()
         self.bursts = bool(kinds & {*OF_LOSS, "outage"})
         self.lossy = self.bursts or schedule.loss > 0
         self.had: set[Address] = set()
@@ -77,7 +77,6 @@ class Trial:
             ageing_s=schedule.ageing_s,
             lans=schedule.lans,
             version=schedule.version,
-            released=schedule.released,
             arp_limit=schedule.arp_limit,
         )
         self.segment.able_changed = self._spread

@@ -37,11 +37,9 @@ from announcer.layer2.wire.frame import Said
 from cluster.address import Address, Network
 from election.order import Order
 from gossip.member import MemberState, MemberView
-from gossip.meta import Meta
 from speaker.decide.decider import Decider
 from speaker.layer2.claims import Claims
 from speaker.layer2.facts import ResponderFacts
-from speaker.ring.compatibility import compatibility_mode
 from speaker.ring.eligibility import Eligibility
 from speaker.ring.members import candidates
 from speaker.ring.shell import JoinTiming
@@ -132,12 +130,11 @@ class Plain:
 
 class Node:
     """One node: a core, and the speaker's half reduced to its view of the ring. `stalled`: the whole process stalls;
-    `hung`: only the deciding half does. `released`: its speaker knows of no segments, as those of the first release."""
+    `hung`: only the deciding half does."""
 
-    def __init__(self, segment: Segment, number: int, *, released: bool = False) -> None:
+    def __init__(self, segment: Segment, number: int) -> None:
         self.segment = segment
         self.name = f"n{number}"
-        self.released = released
         self.ports = {lan: Port(self.name, lan, segment.allocate_port()) for lan in segment.lans}
         self.up = False
         self.side = 0
@@ -174,7 +171,6 @@ class Node:
         self.states: dict[Address, tuple[State, bytes]] = {}
         """State and holder of each claim, as of its last change."""
         self.members: dict[str, MemberView] = {}
-        self.by_segment = True
         self.joined = False
         self.since = self.now
         self.decider = Decider(node=self.name, order=Order.CURRENT)
@@ -227,11 +223,7 @@ class Node:
     @property
     def meta(self) -> bytes:
         """What this node says of itself in the ring."""
-        lost = self.ability.lost
-        return our_meta(
-            eligible=all(prefix.version != 4 for prefix in lost),
-            lost=None if self.released else tuple(sorted(lost)),
-        )
+        return our_meta(lost=tuple(sorted(self.ability.lost)))
 
     def sees(self, seen: MemberView) -> None:
         """The ring tells of another member."""
@@ -242,12 +234,9 @@ class Node:
             self.decide()
 
     def _look_at_members(self) -> None:
-        """Who may own which addresses, and whether all know of segments."""
+        """Who may own which addresses."""
         own = member(self.name, alive=True, meta=self.meta)
         self.roster = candidates({**self.members, self.name: own})
-        metas = {name: Meta.decode(seen.meta) for name, seen in self.members.items() if seen.state.present}
-        self.by_segment = not self.released and compatibility_mode((), members=metas).by_segment
-        self.decider.set_algorithm(Order.CURRENT, serving_alike=False, by_segment=self.by_segment, cause="")
 
     def tell_able(self) -> None:
         """As the speaker and its ring keeper do."""
@@ -261,7 +250,7 @@ class Node:
 
     def serves(self, lan: int) -> bool:
         """Whether it may own the addresses of a segment, as far as its links go."""
-        return not any(not self.by_segment or NETWORKS[lan].subnet_of(lost) for lost in self.ability.lost)
+        return not any(NETWORKS[lan].subnet_of(lost) for lost in self.ability.lost)
 
     @property
     def serves_all(self) -> bool:

@@ -43,8 +43,6 @@ TWO_LANS = 0.25
 """Share of the schedules with nodes on two segments."""
 BY_NDP = 0.25
 """Share of the schedules with IPv6 addresses."""
-RELEASED = 0.2
-"""Share of these in which one speaker knows of no segments."""
 BURSTS = 0.3
 """Share of the other schedules in which frames are lost in bursts."""
 BURST_S = 0.1
@@ -69,9 +67,8 @@ class Fault:
 @dataclass(frozen=True, slots=True)
 class Schedule:
     """A cluster and what happens to it. `plain`: members of the ring that are no speakers of ours; `local`: the second
-    Service has policy Local; `lans`: how many segments each node is on; `released`: how many nodes know of no
-    segments, as those of the first release; `version`: whether addresses are of IPv4 or IPv6; `quick`: whether
-    the speakers have --failure-detection=quick."""
+    Service has policy Local; `lans`: how many segments each node is on; `version`: whether addresses are of IPv4
+    or IPv6; `quick`: whether the speakers have --failure-detection=quick."""
 
     seed: int
     nodes: int
@@ -83,7 +80,6 @@ class Schedule:
     ageing_s: float
     faults: tuple[Fault, ...]
     lans: int = 1
-    released: int = 0
     version: int = 4
     quick: bool = False
     arp_limit: int = 0
@@ -136,8 +132,6 @@ def draw(seed: int, *, quick: bool = False) -> Schedule:
         ageing_s=ageing_s,
         faults=tuple(sorted(faults, key=lambda f: f.at)),
         lans=lans,
-        # Speakers of the first release announce no IPv6 addresses.
-        released=int(lans > 1 and rng.random() < RELEASED and version == 4),
         version=version,
         quick=quick,
     )

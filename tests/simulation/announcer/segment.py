@@ -40,7 +40,7 @@ ANSWERING = (State.ANNOUNCING, State.HANDING_OVER)
 class Segment:
     """Nodes, hosts, gateways and switches of one or more segments.
 
-    `loss` is the probability that a frame is lost on its way to one receiver. `released` nodes know of no segments.
+    `loss` is the probability that a frame is lost on its way to one receiver.
     """
 
     def __init__(
@@ -54,7 +54,6 @@ class Segment:
         stripping: bool = False,
         ageing_s: float = USUAL_AGEING_S,
         lans: int = 1,
-        released: int = 0,
         version: int = 4,
         arp_limit: int = 0,
     ) -> None:
@@ -102,7 +101,7 @@ class Segment:
         }
         self.nodes: list[Node] = []
         for number in range(1, nodes + 1):
-            self.nodes.append(Node(self, number, released=number <= released))
+            self.nodes.append(Node(self, number))
 
     def _create_usual_hosts(self, lan: int) -> tuple[Host, Host]:
         usual, brisk = ((NETWORKS[lan].network_address + number).packed for number in (201, 202))

@@ -12,8 +12,6 @@ from announcer.layer2.gratuitous import Due, GratuitousSchedule
 from announcer.layer2.segment.linkprobes import LinkProbes
 from announcer.layer2.wire import arp
 from announcer.layer2.wire.frame import Said, directed, gratuitous
-from speaker.ring.compatibility import CompatibilityMode
-from tests.simulation.announcer import node
 from tests.simulation.announcer.clients import BrokenPromiseError
 from tests.simulation.announcer.faults import Trial
 from tests.simulation.announcer.hosts import LOCKTIME_S, USUAL, Entry, NeighbourTable, State
@@ -162,13 +160,8 @@ def test_a_speaker_that_starts_behind_a_dead_data_path_leaves_its_addresses_to_o
     assert bool(broken_by(written(5, Fault("deaf-restart", 3, 0.5, 40.0), *others))) is not noticed
 
 
-@pytest.mark.parametrize("by_segment", [True, False])
-def test_a_segment_that_is_dead_for_all_takes_no_address_of_the_other_with_it(
-    by_segment: bool, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    if not by_segment:
-        monkeypatch.setattr(node, "compatibility_mode", lambda *_, **__: CompatibilityMode(by_segment=False))
-    assert bool(broken_by(written(3, Fault("outage", 0, 0.5, 8.0, lan=1), lans=2))) is not by_segment
+def test_a_segment_that_is_dead_for_all_takes_no_address_of_the_other_with_it() -> None:
+    assert not broken_by(written(3, Fault("outage", 0, 0.5, 8.0, lan=1), lans=2))
 
 
 def written(nodes: int, *faults: Fault, lans: int = 1) -> Schedule:

@@ -313,15 +313,6 @@ def test_a_lost_segment_takes_only_its_own_addresses_from_a_node() -> None:
     assert made.set_lost(first, frozenset()) == {VIP}
 
 
-def test_a_lost_segment_takes_all_addresses_where_not_every_speaker_knows_of_segments() -> None:
-    made = election(Order.CURRENT, service(("a", READY)))
-    first = made.ranking(VIP).nodes[0]
-    made.set_lost(first, frozenset({ip_network("198.18.2.0/24")}))
-    assert made.owner(VIP) == first
-    assert made.set_algorithm(Order.CURRENT, serving_alike=False, by_segment=False) == {VIP}
-    assert made.ranking(VIP).reason(first) is Reason.SEGMENT_LOST
-
-
 def test_policy_local_is_named_before_a_lost_segment() -> None:
     made = election(Order.CURRENT, service(("a", READY), local=True))
     for node in "abc":

@@ -93,15 +93,6 @@ def test_a_node_outside_the_rule_relays_to_the_member_that_follows_its_hash():
     assert shortlist.next_hop(shortlist.group(), outsider) == following
 
 
-def test_a_node_that_loses_ipv4_in_an_older_ring_wins_nothing_by_regaining_ipv6():
-    six = ip_address("2001:2::1")
-    election = elected(replace(local(ready=["n1"]), addresses=(six,)))
-    election.set_algorithm(Order.CURRENT, serving_alike=False, by_segment=False)
-    election.set_lost("n1", {ip_network("::/0")})
-    assert election.set_lost("n1", {SEGMENT}) == set()
-    assert election.owner(six) is None
-
-
 def test_a_node_with_pods_of_only_one_service_gets_no_share_of_their_address():
     first, second = (
         replace(local(key, ready=["n1", node]), spread=True) for key, node in (("a/a", "n2"), ("a/b", "n3"))

@@ -1,15 +1,12 @@
 """A secret's key in two sizes: whom a member speaks to in which."""
 
 from collections.abc import Sequence
-from contextlib import AsyncExitStack
 from dataclasses import replace
 
 import anyio
 import msgspec
 import pytest
 
-from gossip.errors import RejectReason
-from gossip.fastconfig import FastLaneConfig
 from gossip.meta import Meta
 from gossip.outputs import CloseStream, ExchangeEnded, OpenStream, Output, PeerRejected, SendDatagram
 from gossip.shell import Ring
@@ -128,16 +125,7 @@ def test_only_a_plain_member_is_sent_the_foreign_key_unasked() -> None:
     keys.record_key(OTHER, HASHED)
     assert keys.take_keys_for(OTHER, ping=True) == (HASHED,)
     keys.guess_key(OTHER, ours=True)
-    assert [keys.take_keys_for(OTHER, ping=True) for _ in range(4)] == [(LONG,)] * 3 + [(LONG, SHORT)]
-
-
-def test_an_earlier_release_understands_us_although_metallb_told_of_it() -> None:
-    member = Bench(keyring=ALL, meta=OURS)
-    told = hear(member, HASHED, alive("b", 60, meta=OURS), source=OTHER)
-    told += member.wait(0.3)
-    to = Endpoint("198.18.0.60", PORT)
-    assert read(told, LONG, to)
-    assert read(told, HASHED, to) == []
+    assert [keys.take_keys_for(OTHER, ping=True) for _ in range(4)] == [(HASHED,)] * 2 + [(LONG, SHORT)] * 2
 
 
 def test_peers_are_bounded_and_one_key_needs_no_memory() -> None:
@@ -267,42 +255,3 @@ async def test_members_with_one_key_each_are_one_ring_through_ours() -> None:
                 await anyio.sleep(0.01)
         assert [ring.counters.deaths for ring in rings] == [0] * 5
         assert all(view.state.present for ring in rings for view in ring.members().values())
-
-
-@pytest.mark.system
-@pytest.mark.anyio
-@pytest.mark.parametrize("key", [LONG, SHORT])
-async def test_members_of_the_first_release_are_sent_nothing_that_they_cannot_open(key: bytes) -> None:
-    config = replace(FAST, probe_interval_s=0.5, probe_timeout_s=0.2, fast_lane=FastLaneConfig())
-    async with AsyncExitStack() as stack:
-
-        async def start_member(name: str, number: int, keyring: Keyring) -> Ring:
-            made = Ring(
-                name=name,
-                bind=(f"127.0.3.{number}", 0),
-                advertise=None,
-                keyring=keyring,
-                config=config,
-                meta=OURS,
-            )
-            return await stack.enter_async_context(made)
-
-        released = [
-            await start_member(f"released{number}", 10 + number, Keyring([key])) for number in range(4)
-        ]
-        for one in released[1:]:
-            await one.join([released[0].endpoint])
-        names = [f"released{number}" for number in range(4)]
-        for one in released:
-            await knows(one, *names)
-        today = await start_member("today", 20, ALL)
-        assert (await today.join([released[1].endpoint])).contacted
-        for one in (*released, today):
-            await knows(one, *names, "today")
-        goal = today.counters.probes + 6
-        with anyio.fail_after(60):
-            while today.counters.probes < goal:  # noqa: ASYNC110  (counters tell nobody)
-                await anyio.sleep(0.01)
-        # The one that was dialled first, where it holds the other size.
-        refused = [one.counters.rejected[RejectReason.UNDECRYPTABLE] for one in released]
-        assert refused == [0, int(key == SHORT), 0, 0]

@@ -154,9 +154,7 @@ def test_keys_are_checked() -> None:
 
 
 def test_meta_comes_back_and_others_are_not_ours() -> None:
-    meta = Meta(
-        software="vipring", version="0.1.0", draining=True, eligible=False, segments=(b"abcd", b"efgh")
-    )
+    meta = Meta(software="vipring", version="0.1.0", eligible=False, segments=(b"abcd", b"efgh"))
     assert Meta.decode(meta.encode()) == meta
     ordered = Meta(software="vipring", version="0.1.0", order="v0.9", order_given=True)
     assert Meta.decode(ordered.encode()) == ordered

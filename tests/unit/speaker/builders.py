@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from ipaddress import IPv4Address, ip_network
+from typing import Any
 
-from cluster.address import Network
 from cluster.config.model import Config, Pool
 from cluster.objects import (
     Endpoint,
@@ -92,7 +92,6 @@ def view(
     return MemberView(name, address, 7946, state, incarnation, meta, Versions(1, 5, 2, 0, 0, 0), 10.0)
 
 
-def our_meta(
-    *, eligible: bool = True, draining: bool = False, lost: tuple[Network, ...] | None = ()
-) -> bytes:
-    return Meta(software="vipring", version="0.1.0", eligible=eligible, draining=draining, lost=lost).encode()
+def our_meta(**fields: Any) -> bytes:
+    """The metadata of a vipring speaker in the ring, with `fields` in place of the defaults."""
+    return Meta(**{"software": "vipring", "version": "0.11.0", "order": "current", **fields}).encode()

@@ -7,7 +7,6 @@ import msgspec
 import pytest
 
 from cluster.objects import EndpointPort, ServicePort
-from gossip.meta import Meta
 from speaker.apiyield import ApiYield
 from speaker.decide.changes import OwnerChange
 from speaker.decide.views import MAINTENANCE_LABEL
@@ -41,13 +40,15 @@ class Server:
         self.now = 0.0
         self.lines = []
         self.others = dict.fromkeys(["n2", "n3", "n4"], RUNNING)
+        self.plain = []
         self.keeper = ApiYield(SERVICE, self.state, self.ring, self.lines.append)
 
     def run_and_read_owner(self, state, seconds, **others):
         """Let time pass with n1's server in this state, and return the address's owner. A member of None is dead."""
         self.others |= others
         alive = {name: said for name, said in self.others.items() if said is not None}
-        self.ring.table.replace(view(name, "", meta=said.encode()) for name, said in alive.items())
+        ours = [view(name, "", meta=said.encode()) for name, said in alive.items()]
+        self.ring.table.replace(ours + self.plain)
         for name, said in self.others.items():
             self.decider.set_member(name, said and lost_by(said), "memberUpdated")
         settle(self.decider)
@@ -75,13 +76,6 @@ def test_it_yields_only_this_address_until_its_server_has_been_ready_for_a_while
     assert server.run_and_read_owner("ready", 0) == "n1"
     events = [line.event for line in server.lines]
     assert events == ["apiServerNotReady", "apiYieldStarted", "apiServerReady", "apiYieldEnded"]
-
-
-def test_an_earlier_release_reads_the_yield_without_the_new_fields():
-    server = Server()
-    server.run_and_read_owner("notReady", 10)
-    earlier = replace(server.ring.advertised_meta, api_unready=False, api_yielded=())
-    assert lost_by(Meta.decode(earlier.encode())) == {ip_network(ADDRESS)}
 
 
 @pytest.mark.parametrize("others", [UNREADY, WAITING, YIELDING, None])
@@ -131,8 +125,10 @@ def test_a_server_that_keeps_failing_waits_longer_each_time():
     assert server.run_and_read_owner("ready", HOLD_S) == "n1"
 
 
-def test_it_yields_nothing_beside_a_member_that_cannot_read_single_prefixes():
-    assert Server().run_and_read_owner("notReady", 100, n4=replace(RUNNING, lost=None)) == "n1"
+def test_it_yields_nothing_beside_metallb():
+    server = Server()
+    server.plain = [view("n5", "")]
+    assert server.run_and_read_owner("notReady", 100) == "n1"
 
 
 def test_a_ready_server_does_not_wait_while_the_owner_is_in_maintenance():

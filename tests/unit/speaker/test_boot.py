@@ -238,14 +238,13 @@ def test_a_waiting_node_keeps_only_the_elected_addresses_that_no_other_can_serve
     assert made.owned() == [ip_address("198.18.1.40")]
     assert made.unowned == 0
     assert withheld(made.election, "n1", OTHERS) == prefixes
-    assert not fits(prefixes, by_segment=False)
 
 
 def test_only_addresses_that_the_node_would_win_take_room_in_the_metadata():
     kinds = [("Cluster", EVERYWHERE) if each % 20 else ("Local", ONLY_HERE) for each in range(200)]
     made = decider(*((f"198.18.1.{each}", *kind) for each, kind in enumerate(kinds)))
     prefixes = withheld(made.election, "n1", OTHERS)
-    assert fits(prefixes, by_segment=True)
+    assert fits(prefixes)
     made.set_members({"n1": prefixes, "n2": frozenset(), "n3": frozenset()}, "joined")
     settle(made)
     assert set(made.owned()) == {ip_address(f"198.18.1.{each}") for each in range(0, 200, 20)}

@@ -119,7 +119,6 @@ def test_a_cordoned_node_gets_no_share_while_another_can(names, sharing):
 SAYS = {
     "flag": meta("1", eligible=True, order="current", heeds_cordon=True),
     "no flag": meta("1", eligible=True, order="current"),
-    "first release": Meta(software="vipring", version="0.1.0").encode(),
     "MetalLB": b"",
 }
 

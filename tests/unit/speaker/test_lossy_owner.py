@@ -145,7 +145,7 @@ def test_many_addresses_with_their_only_pods_do_not_prevent_a_yield():
     pods = [ONLY_HERE, EVERYWHERE]
     many = decider(*((f"198.18.1.{number}", "Cluster", pods[number % 2]) for number in range(1, 251)))
     prefixes = prefixes_to_yield(many.election, "n1", {"n2", "n3"})
-    assert fits(prefixes, by_segment=True)
+    assert fits(prefixes)
     assert all(any(address in prefix for prefix in prefixes) for address in many.owned())
 
 

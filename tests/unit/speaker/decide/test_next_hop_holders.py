@@ -53,18 +53,6 @@ def test_a_node_stops_answering_for_a_next_hop_that_has_moved_away():
     assert made.take(1.0).table == set()
 
 
-def test_an_algorithm_that_bars_the_holder_moves_its_next_hop():
-    first, second, _ = ranked()
-    made = cluster(WITH_HOP)
-    made.set_member(first, frozenset({ip_network("198.18.9.0/24")}), "linkLost")
-    settle(made)
-    made.set_algorithm(Order.CURRENT, serving_alike=False, by_segment=False, cause="older")
-    changes = made.take(1.0).owner_changes
-    assert [(each.ip, each.previous, each.owner, each.reason) for each in changes] == [
-        (HOP, first, second, "older")
-    ]
-
-
 def test_all_next_hops_that_leave_the_configuration_are_given_up():
     made = cluster(BOTH_HOPS)
     made.set_config(CONFIG)

@@ -16,7 +16,7 @@ from tests.unit.speaker.ring.builders import METALLB, OURS, pod
 
 METAS = (
     b"",
-    our_meta(lost=None),
+    our_meta(),
     meta("0", eligible=True, order="current", heeds_cordon=True, gave_up=True),
     meta("0", eligible=True, lossy=True, lossy_peer=7),
     meta("0", eligible=False, order="v0.9", waiting=True, label_inherited=True),
