@@ -91,7 +91,7 @@ def split(command: _Command) -> list[_Command]:
 def fit(events: Iterable[ResponderEvent]) -> Iterator[ResponderEvent]:
     """Yield the events, shortened or split where they exceed the size limit of a message to the speaker.
 
-    `InterfacesChanged` is not split. About 1,000 interfaces fit into it (docs/reference/limits/rare.md).
+    `InterfacesChanged` is not split. About 1,000 interfaces fit into it (docs/reference/limits/layer2.md).
     """
     for event in events:
         if type(event) is ClaimChanged and event.holder == ANYONE:
