@@ -1,4 +1,4 @@
-"""Finds older controller Pods that run without leader election. Pure.
+"""Finds the replaced controller Pods that run without leader election, such as MetalLB's. Pure.
 
 A new controller waits until they end, or both would assign addresses (docs/decisions/060-controller-updates.md).
 """

@@ -41,7 +41,7 @@ class UnservedWatch:
             with anyio.move_on_after(SETTLED_S if self._unserved.settled else 0):
                 await self._changed.wait()
             self._changed = anyio.Event()
-            fault = await self._look(client, namespace) if self._core.with_status() else None
+            fault = await self._look(client, namespace) if self._core.any_has_ingress() else None
             if self._leading():
                 for service, event in self._unserved.take_events(
                     self._core.all_services(), fault, time.monotonic()
@@ -52,7 +52,7 @@ class UnservedWatch:
             await anyio.sleep(UNSETTLED_S)
 
     async def _look(self, client: ApiClient, namespace: str) -> StartFault | None:
-        """Return why no speaker runs. A failed request is no evidence, and earlier releases' Roles lack the right."""
+        """Return why no speaker runs. A failed request is no evidence, because a user's own Role may forbid it."""
         try:
             with anyio.fail_after(ANSWER_S):
                 return await why_no_speaker(client, namespace, datetime.now(UTC))

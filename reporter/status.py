@@ -21,8 +21,8 @@ class Obstacle(StrEnum):
     NO_SPEAKERS = "noSpeakers"
     """Too few speakers answer the reporter.
 
-    They may be older than 0.4.0, or blocked by a firewall or --status-from. If the status lists `nodes`, too few would
-    be left after the death of one of those nodes.
+    A firewall or --status-from may block them. If the status lists `nodes`, too few would be left after the death of
+    one of those nodes.
     """
     NO_QUORUM = "noQuorum"
     """At least half of the nodes seem dead. In a two-node cluster, the survivor also cannot reach its gateway.

@@ -1,7 +1,7 @@
 """Parses the BFD profiles of the ConfigMap.
 
-An out-of-range value is clamped, not refused. Earlier versions ignored the profiles, so an existing ConfigMap may
-contain any number.
+An out-of-range value is clamped, not refused. A stored ConfigMap may contain any number, and a refusal would stop its
+pools too.
 """
 
 from __future__ import annotations

@@ -32,7 +32,7 @@ def peer_of(raw: RawPeer, index: int, profiles: Mapping[str, BfdProfile], remark
         return peer
     profile = profiles.get(raw.bfd_profile)
     if profile is None:
-        # An unknown profile is only a warning, because earlier versions accepted any name.
+        # An unknown profile is only a warning, because a stored ConfigMap with any name must still load.
         remarks.append(
             f"{path}.bfd-profile: no profile of this name is in bfd-profiles, so its session runs without BFD"
         )

@@ -56,8 +56,7 @@ class Use(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 class Inventory(msgspec.Struct, frozen=True):
     """The controller's view of all LoadBalancer Services, and of pool addresses used without an assignment.
 
-    `load_balancers` is null unless the controller is the leader and has listed the Services. Before 0.4.0 it is
-    absent.
+    `load_balancers` is null unless the controller is the leader and has listed the Services.
     """
 
     load_balancers: dict[str, Entry] | None = None

@@ -10,7 +10,7 @@ from vipring.daemon.flagvalues import Source
 
 SECURE_PORT_FLAG: Final = "secure-metrics-port"
 SECURE_PORT_VARIABLE: Final = "VIPRING_SECURE_METRICS_PORT"
-"""The chart and `vipring migrate` set this variable instead of the flag, which older images would reject."""
+"""The chart and `vipring migrate` set this variable instead of the flag."""
 TLS_FLAGS: Final = {
     "metrics-cert-dir": (
         "DIR",

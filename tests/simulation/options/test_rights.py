@@ -23,7 +23,7 @@ async def test_every_request_is_granted_and_every_right_is_used_or_has_a_reason(
     assert unused_rights(cluster, "reporter") == FOR_OPENSHIFT
 
 
-async def test_a_controller_allocates_without_the_rights_that_earlier_roles_lack(cluster):
+async def test_a_controller_allocates_without_the_rights_that_a_users_own_role_may_lack(cluster):
     for resource in ("pods", "events", "namespaces", "ipaddresspools/status", *STATUS_OBJECTS):
         cluster.withdraw("controller", resource, *ALL_VERBS)
     cluster.withdraw("controller", "services/status", "patch")
@@ -39,7 +39,6 @@ async def test_a_controller_allocates_without_the_rights_that_earlier_roles_lack
 
     expected = {
         "list pods",
-        "list events",
         "create events",
         "list namespaces",
         "list configurationstates",

@@ -4,10 +4,8 @@ from __future__ import annotations
 
 from itertools import pairwise
 
-import msgspec
 import pytest
 
-from cluster.services.recall import PastEvent, addresses_in
 from controller.conflicts import OVER_S, REMIND_S, WriteConflicts
 
 NODES = ("198.18.0.11", "198.18.0.12")
@@ -90,25 +88,6 @@ def test_a_contest_that_was_over_is_news_again() -> None:
     assert (due, fact is None) == (OVER_S + 1, False)
     contests.remove("d/web")
     assert contests.present(OVER_S + 1) == {}
-
-
-def test_the_address_can_be_read_from_the_event_after_a_restart() -> None:
-    def told(address: str, uid: str, at: str, others: tuple[str, ...] = NODES) -> PastEvent:
-        _, _, event = WriteConflicts().record_overwrite("d/web", address.split(), others, 0.0)
-        assert event is not None
-        about = msgspec.convert({"uid": uid}, type(PastEvent().involved_object))
-        return PastEvent(involved_object=about, message=event.message, last_timestamp=at)
-
-    events = [
-        told(f"{VIP} 2001:2::7", "u1", "2026-01-02T00:00:00Z"),
-        told(VIP, "u1", "2026-01-01T00:00:00Z"),
-        told(VIP, "u2", "2026-01-01T00:00:00Z", ('x" in place of "198.18.1.9", which stays reserved',)),
-        PastEvent(message="something else"),
-    ]
-    assert {uid: " ".join(map(str, found)) for uid, found in addresses_in(events).items()} == {
-        "u1": f"{VIP} 2001:2::7",
-        "u2": VIP,
-    }
 
 
 def test_many_addresses_are_counted() -> None:

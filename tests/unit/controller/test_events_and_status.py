@@ -12,7 +12,6 @@ import pytest
 from chaos.lab.apiserver.faults import Faults
 from cluster.annotations import RESERVED
 from cluster.objects import Service
-from controller import leader as term
 from controller.conflicts import OF_ANNOTATIONS, Pace
 from tests.remedies import cause_of
 from tests.unit.controller.api_bench import SERVICES, SYSTEM, Bench, Event, controller, status, until
@@ -89,11 +88,7 @@ async def test_another_controller_of_the_same_status_is_named_and_left_in_peace(
     assert rival[0] == 2, "one answer at once, the next in a minute"
     await bench.admin.delete(f"{SERVICES}/other")
     async with controller(bench) as made:
-
-        async def recalled() -> bool:
-            return (await status(made)).contested == {"default/web": ["198.18.0.11", "198.18.0.12"]}
-
-        await until(recalled)
+        await until(contested)
         await bench.addresses_become({"web": [each["ip"] for each in THEIRS], "third": ["198.18.1.1"]})
         assert [(pool.addresses, pool.services) for pool in (await status(made)).pools] == [(2, 2)]
 
@@ -144,8 +139,7 @@ async def test_a_missing_configuration_is_told_to_services_that_wait(bench: Benc
         await until(told)
 
 
-async def test_events_out_of_reach_hold_up_no_address(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(term, "RECALL_S", 0.2)
+async def test_events_out_of_reach_hold_up_no_address(bench: Bench) -> None:
     bench.server.set_faults(Faults(error_code=500, resources=("events",)))
     await bench.config("198.18.1.0/31")
     await bench.service("web")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-from dataclasses import replace
 
 import pytest
 
@@ -20,7 +19,6 @@ from controller.lease import (
     Claim,
     Read,
     Record,
-    Timers,
     Watch,
 )
 from tests.seed import chosen_seed, given_seed
@@ -31,19 +29,6 @@ FORBIDDEN = ApiError(403, "Forbidden", "no")
 IDLE_RENEWAL_S = 9
 TAKEOVER_S = 17
 SLOW = [(4, 0), (2, 2), (0, 4), (0, 0)]
-
-
-class Earlier(Candidate):
-    """An imitation of the releases up to 0.8.0, which renew every 2 s and ignore the Lease's duration."""
-
-    def __init__(self, name, nonce, *, required):
-        super().__init__(name, nonce, required=required, timers=Timers(2, 10))
-
-    def receive_read(self, record, now):
-        super().receive_read(replace(record, duration_s=LEASE_S), now)
-
-    def receive_watched(self, record, now):
-        return super().receive_watched(replace(record, duration_s=LEASE_S), now)
 
 
 def quick(name, nonce, *, required):
@@ -71,9 +56,9 @@ class Race:
         self.writers: list[str] = []
         self.slow: dict[str, tuple[float, float]] = {}
 
-    def start(self, *names: str, required: bool = True, release=Candidate) -> Race:
+    def start(self, *names: str, required: bool = True, build=Candidate) -> Race:
         for name in names:
-            self.pods[name] = release(name, str(self.now), required=required)
+            self.pods[name] = build(name, str(self.now), required=required)
         return self
 
     def run(self, seconds: float) -> list[str]:
@@ -197,21 +182,21 @@ def test_a_busy_leader_renews_every_two_seconds_and_does_not_hurry_its_retries()
 
 
 @pytest.mark.parametrize("watches", ["working", "forbidden", "silent"])
-def test_an_earlier_standby_leaves_an_idle_leader_alone_and_keeps_a_lease_that_it_has_got(watches):
-    race = Race(watches=watches).start("a").start("b", release=Earlier)
+def test_a_standby_with_quick_timers_leaves_an_idle_leader_alone_and_keeps_a_lease_that_it_has_got(watches):
+    race = Race(watches=watches).start("a").start("b", build=quick)
     assert race.run(700) == ["a"]
     assert len(race.terms) == 1
     race.errors["a"] = AWAY
-    race.run(15)
+    race.run(TAKEOVER_S + 5)
     race.errors.clear()
     assert race.run(700) == ["b"]
     assert len(race.terms) == 2
 
 
 @pytest.mark.parametrize("watches", ["working", "forbidden", "silent"])
-@pytest.mark.parametrize(("release", "takeover_s"), [(Candidate, TAKEOVER_S), (Earlier, 10)])
-def test_a_crashed_holder_is_replaced_once_its_last_renewal_has_run_out(watches, release, takeover_s):
-    race = Race(watches=watches).start("a", release=release).start("b")
+@pytest.mark.parametrize(("build", "takeover_s"), [(Candidate, TAKEOVER_S), (quick, 10)])
+def test_a_crashed_holder_is_replaced_once_its_last_renewal_has_run_out(watches, build, takeover_s):
+    race = Race(watches=watches).start("a", build=build).start("b")
     race.run(61)
     crashed = race.pods.pop("a")
     renewed = crashed.write_until - WRITE_S
@@ -219,14 +204,14 @@ def test_a_crashed_holder_is_replaced_once_its_last_renewal_has_run_out(watches,
     assert race.run(4 * TICK_S if race.watches == "working" else POLL_S + 2 * TICK_S) == ["b"]
 
 
-@pytest.mark.parametrize("release", [Candidate, quick])
+@pytest.mark.parametrize("build", [Candidate, quick])
 @pytest.mark.parametrize("slow", SLOW)
-def test_slow_renewals_cancel_no_write_and_a_cut_ends_all_before_an_earlier_standby_begins(release, slow):
-    race = Race().start("a", release=release)
+def test_slow_renewals_cancel_no_write_and_a_cut_ends_all_before_the_standby_begins(build, slow):
+    race = Race().start("a", build=build)
     race.busy = ["a"]
     race.slow = {"a": slow}
     race.run(5)
-    race.start("b", release=Earlier)
+    race.start("b", build=quick)
     for _ in range(400):
         assert race.run(TICK_S) == ["a"]
         assert race.writers == ["a"]
@@ -283,15 +268,15 @@ def test_without_the_right_it_works_unless_the_lease_is_required_or_was_seen(req
     assert race.run(14) == []
 
 
-@pytest.mark.parametrize("releases", [[Candidate], [Candidate, Earlier, quick]], ids=["one release", "mixed"])
-def test_never_two_write_whatever_is_late_lost_or_restarted(releases):
+@pytest.mark.parametrize("builders", [[Candidate], [Candidate, quick]], ids=["default timers", "mixed"])
+def test_never_two_write_whatever_is_late_lost_or_restarted(builders):
     first = chosen_seed()
     for seed in range(first, first + (50 if given_seed() is None else 1)):
         print(f"VIPRING_SEED={seed}")
         rng = random.Random(seed)
         race = Race(rng)
         for name in "abc":
-            race.start(name, release=rng.choice(releases))
+            race.start(name, build=rng.choice(builders))
         for _ in range(20):
             # Only a standby whose requests are quick takes over as early as it may.
             race.rng = rng.choice([rng, None])
@@ -300,7 +285,7 @@ def test_never_two_write_whatever_is_late_lost_or_restarted(releases):
             race.run(rng.uniform(1, 20))
             race.errors = dict.fromkeys(rng.sample("abc", rng.randint(0, 2)), rng.choice([AWAY, FORBIDDEN]))
             if rng.random() < 0.3:
-                race.start(rng.choice("abc"), release=rng.choice(releases))
+                race.start(rng.choice("abc"), build=rng.choice(builders))
         race.rng = None
         race.errors = {}
         race.slow = {}

@@ -6,7 +6,6 @@ import pytest
 
 from cluster.annotations import FROM_POOL, RESERVED
 from cluster.objects import LoadBalancerIngress
-from cluster.services.recall import PastEvent, addresses_in
 from controller.conflicts import WriteConflicts
 from controller.workqueue import WorkQueue
 from tests.unit.controller.builders import patched, pool, resources, service
@@ -68,10 +67,9 @@ def test_an_annotation_gets_the_pause_and_the_event_but_delays_no_address():
     assert contests.record_overwrite("d/web", [A], (), 6.0)[0] == 6.0
 
 
-def test_the_event_of_a_service_without_an_address_reserves_none():
+def test_the_event_of_a_service_without_an_address_says_that_it_has_none():
     _, _, event = WriteConflicts().record_overwrite("d/web", [], [A], 0.0)
     assert f"writes {A} into the status of this Service, which has no address" in event.message
-    assert addresses_in([PastEvent(message=event.message)]) == {}
 
 
 @pytest.mark.parametrize(

@@ -5,6 +5,7 @@ from __future__ import annotations
 import random
 from ipaddress import ip_address
 
+from cluster.annotations import RESERVED
 from cluster.objects import ConfigMap
 from controller.reconcile import Reconciler, Step
 from tests.remedies import cause_of
@@ -411,11 +412,10 @@ def test_any_other_text_in_place_of_a_requested_address_is_a_contest() -> None:
     assert (str(step.outcome.address), step.others) == ("198.18.1.1", None), "the user asks for another"
 
 
-def test_an_overwritten_address_is_recalled_after_a_restart() -> None:
+def test_an_overwritten_address_is_kept_after_a_restart() -> None:
     core = Reconciler()
     core.set_service(service("a"))
-    core.set_service(service("z", uid="z", ingress=["203.0.113.7"]))
-    core.recall({"z": (ip_address("198.18.1.0"),), "gone": (ip_address("198.18.1.1"),)})
+    core.set_service(service("z", ingress=["203.0.113.7"], annotations={RESERVED: "198.18.1.0"}))
     core.set_synced()
     core.set_config(SMALL)
     steps = settle(core)

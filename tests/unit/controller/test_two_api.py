@@ -8,7 +8,7 @@ import anyio
 import pytest
 from prometheus_client import generate_latest
 
-from chaos import install, released
+from chaos import install
 from chaos.lab.apiserver.faults import Faults
 from cluster.objects import LoadBalancerIngress, Service
 from cluster.services.status import StatusWriter
@@ -48,6 +48,13 @@ def hurried(monkeypatch) -> None:
     monkeypatch.setattr(TIMERS, lease.Timers(lease.RENEW_S, lease.LEASE_S))
 
 
+def with_lease_verbs(verbs: str) -> str:
+    """The manifest with a Role that grants only these verbs on the existing Lease, as a user's own Role might."""
+    granted = "verbs: [get, watch, patch]"
+    assert install.vipring().count(granted) == 1
+    return install.vipring().replace(granted, f"verbs: [{verbs}]")
+
+
 async def create_pools(bench: Bench) -> None:
     """One for everybody, and one for the team of Namespace default."""
     await apply(bench, install.manifest("crds.yaml").read_text())
@@ -81,7 +88,7 @@ async def test_one_works_and_gives_the_lease_up_at_its_end(bench, monkeypatch):
 
 @pytest.mark.parametrize(
     ("bench", "look_s"),
-    [(install.vipring, 3600), (lambda: released.manifest(released.V0_5_0), 0.05)],
+    [(install.vipring, 3600), (lambda: with_lease_verbs("get, patch"), 0.05)],
     indirect=["bench"],
     ids=["watched", "polled"],
 )
@@ -159,8 +166,8 @@ async def test_who_gets_the_lease_back_knows_what_its_watch_never_showed(bench, 
         await bench.addresses_become({"z": [FIRST], "a": [SECOND]})
 
 
-@pytest.mark.parametrize("bench", [released.manifest], indirect=True)
-async def test_the_released_roles_are_enough_unless_the_lease_is_required(bench):
+@pytest.mark.parametrize("bench", [lambda: with_lease_verbs("delete")], indirect=True)
+async def test_a_role_without_access_to_the_lease_is_enough_unless_it_is_required(bench):
     await bench.config(f"{FIRST}/31")
     await bench.service("a")
     async with controller(bench, require_lease=True) as made:

@@ -124,7 +124,9 @@ class Bench:
 
     def member_list(self, node):
         dead = frozenset(self.dead - {node})
-        return MemberList(node, "boot", frozenset(self.nodes) - dead, dead, True, repr(sorted(dead)), True)
+        return MemberList(
+            node, "boot", frozenset(self.nodes) - dead, dead, True, repr(sorted(dead)), True, 5.0
+        )
 
     def _send(self):
         for each in self.core.take_outputs():

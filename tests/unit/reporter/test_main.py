@@ -29,7 +29,7 @@ from tests.unit.reporter.builders import OTHER
 
 pytestmark = pytest.mark.system
 
-MEMBERS = MemberList("n1", "boot", frozenset({"n1"}), frozenset({"n2"}), False, "r")
+MEMBERS = MemberList("n1", "boot", frozenset({"n1"}), frozenset({"n2"}), False, "r", False, 5.0)
 KUBECONFIG = """
 current-context: test
 contexts: [{name: test, context: {cluster: test}}]

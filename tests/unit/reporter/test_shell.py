@@ -25,7 +25,16 @@ from tests.unit.reporter.builders import OTHER
 
 pytestmark = pytest.mark.system
 
-OPINION = {"node": "n1", "boot": "b", "alive": ["n1"], "dead": ["n2"], "gateway": False, "revision": "r"}
+OPINION = {
+    "node": "n1",
+    "boot": "b",
+    "alive": ["n1"],
+    "dead": ["n2"],
+    "gateway": False,
+    "revision": "r",
+    "resets": False,
+    "grace_s": 5.0,
+}
 
 
 async def test_a_probe_is_answered_by_an_open_and_by_a_closed_port_but_not_by_a_dropped_packet():
@@ -49,7 +58,7 @@ async def test_a_probe_is_answered_by_an_open_and_by_a_closed_port_but_not_by_a_
 @pytest.mark.parametrize(
     ("status", "body", "expected"),
     [
-        (404, {}, "older than 0.4.0"),
+        (404, {}, "HTTP 404"),
         (403, {}, "--status-from"),
         (500, {}, "HTTP 500"),
         (200, {"node": 1}, "not that of a speaker"),

@@ -10,7 +10,7 @@ from reporter.speakers import FOLLOWED, GAP_S, OVERDUE_S, RETRY_S, Ask, MemberLi
 
 def member_list(node, *dead):
     return MemberList(
-        node, "boot", frozenset({"n1", "n2", "n3"} - {*dead}), frozenset(dead), False, repr(dead)
+        node, "boot", frozenset({"n1", "n2", "n3"} - {*dead}), frozenset(dead), False, repr(dead), False, 5.0
     )
 
 

@@ -13,7 +13,6 @@ from cluster.config.model import Reservation
 from cluster.config.selectors import LabelRequirement, Selector
 from cluster.limits import MAX_INGRESS, MAX_LABEL_TEXT, MAX_LABELS, MAX_PORTS, Limit
 from cluster.objects import EndpointSlice, Service
-from cluster.services.recall import contested_addresses
 from cluster.services.slim import read_announceable, read_service, slim_service, slim_slice
 from controller.reconcile import Reconciler
 from controller.service import terms_of
@@ -192,24 +191,3 @@ def test_a_slice_keeps_its_service_the_first_addresses_and_the_best_ports():
         9000,
     )
     assert len(msgspec.json.encode(held)) < 1000
-
-
-async def test_an_event_of_another_namespace_gives_a_service_no_address():
-    def event(namespace, address):
-        message = f'{"x" * 100_000} in place of "{address}", which stays reserved'
-        return {
-            "metadata": {"namespace": namespace},
-            "involvedObject": {"uid": "uid-web"},
-            "message": message,
-        }
-
-    class Client:
-        async def list(self, *_, read, **__):
-            events = (event("default", "198.18.1.1"), event("tenant", "198.18.1.2"))
-            self.held = [*filter(None, (read(msgspec.Raw(msgspec.json.encode(each))) for each in events))]
-            return self.held, "1"
-
-    client = Client()
-    found = await contested_addresses(client, [service("web")])
-    assert [*map(str, found["uid-web"])] == ["198.18.1.1"]
-    assert len(msgspec.json.encode(client.held)) < 1000
