@@ -6,7 +6,7 @@ import re
 from datetime import UTC, datetime, timedelta
 from typing import Final
 
-from speaker.durations import go_duration
+from cluster.times import go_duration
 
 NEWS_S: Final = 3.0
 """The time within which gossip delivers a membership change to all members.
@@ -21,7 +21,7 @@ DURATIONS_ALLOWED: Final = "a number with s, m, h or d, such as 90s, 1h30m or 2d
 LOCAL_MOMENTS_ALLOWED: Final = "2026-11-22, 2026-11-22T03:10 in local time, or 2026-11-22T03:10:00Z"
 NS_PER_S: Final = 1_000_000_000
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
-_DAYS: Final = re.compile(r"(\d{1,9}(?:\.\d{1,9})?)d(.*)", re.ASCII)
+_DAYS: Final = re.compile(r"\+?(\d{1,9}(?:\.\d{1,9})?)d([^+]*)", re.ASCII)
 _RFC3339: Final = re.compile(
     r"(\d{4}-\d\d-\d\d)[Tt ](\d\d:\d\d:\d\d)(?:\.(\d+))?(?:[Zz]| UTC|([+-])(\d\d):(\d\d))?", re.ASCII
 )

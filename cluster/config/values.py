@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from decimal import Decimal
 from typing import Final
 
 from cluster.errors import ConfigError
 from cluster.text import quoted
+from cluster.times import exact_duration
 
 
 def bounded(value: int | None, path: str, low: int, high: int) -> int | None:
@@ -52,27 +52,6 @@ def community(text: str) -> int:
 def community_text(value: int) -> str:
     """Format a 32-bit BGP community as `asn:value`."""
     return f"{value >> 16}:{value & 0xFFFF}"
-
-
-_UNITS_S = {
-    "ns": Decimal("1e-9"),
-    "us": Decimal("1e-6"),
-    "µs": Decimal("1e-6"),
-    "μs": Decimal("1e-6"),
-    "ms": Decimal("1e-3"),
-    "s": Decimal(1),
-    "m": Decimal(60),
-    "h": Decimal(3600),
-}
-_DURATION_PART = re.compile(r"([0-9]+\.?[0-9]*|\.[0-9]+)(ns|us|µs|μs|ms|s|m|h)", re.ASCII)
-_DURATION = re.compile(f"\\+?(?:0|(?:{_DURATION_PART.pattern})+)", re.ASCII)
-
-
-def exact_duration(text: str) -> Decimal | None:
-    """Seconds of a Go duration (`90s`, `1m30s`); None for any other text."""
-    if len(text) > 64 or not _DURATION.fullmatch(text):
-        return None
-    return Decimal(sum(Decimal(number) * _UNITS_S[unit] for number, unit in _DURATION_PART.findall(text)))
 
 
 def duration(text: str) -> int | None:

@@ -1,4 +1,4 @@
-"""Reads and validates the values of a daemon's flags and environment variables. Standard library only."""
+"""Reads and validates the values of a daemon's flags and environment variables. Imports no third-party library."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import argparse
 import ipaddress
 from collections.abc import Mapping, Sequence
 
-from speaker.durations import go_duration
+from cluster.times import go_duration
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 _HOUR_S = 3600
