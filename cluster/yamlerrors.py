@@ -44,6 +44,8 @@ def yaml_problem(error: yaml.YAMLError | UnicodeError, text: str) -> tuple[int |
         problem = "the line begins with a tab: indentation has to be blanks"
     elif problem.startswith("block sequence entries") and ": - " in _line(text, line):
         problem = "a list has to begin on a line of its own (is the text joined by > where | belongs?)"
+    elif problem == "found unexpected ':'":
+        problem = "between braces or brackets, a blank has to follow a key's colon, as in {a: , b: c}"
     elif not hasattr(yaml, "CSafeLoader"):
         # Use a generic text, because the pure-Python parser's messages quote the input and could leak a secret.
         problem = "wrong punctuation or indentation"

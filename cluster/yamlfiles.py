@@ -20,7 +20,7 @@ _TEXTS: Final = ("tag:yaml.org,2002:timestamp", "tag:yaml.org,2002:value")
 
 
 class _Values:
-    """A mixin that makes both YAML loaders read scalars like Kubernetes: unquoted timestamps and `=` are strings."""
+    """A mixin that makes a YAML loader read scalars like Kubernetes: unquoted timestamps and `=` are strings."""
 
     yaml_implicit_resolvers: ClassVar = {
         first: [rule for rule in (_WITH_COLONS, *rules) if rule[0] not in _TEXTS]
@@ -102,16 +102,8 @@ class FileLoader(_Values, _Nodes, _LOADER):  # type: ignore[misc, valid-type]  #
     """
 
     def __init__(self, stream: str | bytes) -> None:
-        _check_bounds(stream, _LOADER)
+        _check_bounds(stream)
         _LOADER.__init__(self, stream)
-
-
-class _SlowLoader(_Values, _Nodes, yaml.SafeLoader):
-    """A variant of `FileLoader` that uses PyYAML's pure-Python parser."""
-
-    def __init__(self, stream: str | bytes) -> None:
-        _check_bounds(stream, yaml.SafeLoader)
-        super().__init__(stream)
 
 
 class FileDumper(yaml.SafeDumper):
@@ -126,29 +118,15 @@ FileDumper.add_implicit_resolver(
 
 
 def first_document(data: bytes) -> object:
-    """Parse the first YAML document of a small file. Raises yaml.YAMLError.
-
-    kubectl accepts an empty value before a comma, as in `{proxy-url:, server: x}`. PyYAML's C parser rejects that, so
-    the Python parser is the fallback.
-    """
-    try:
-        return next(yaml.load_all(data, Loader=FileLoader), None)
-    except yaml.scanner.ScannerError as error:
-        if error.problem != "found unexpected ':'":
-            raise
-        try:
-            return next(yaml.load_all(data, Loader=_SlowLoader), None)
-        except BoundError:
-            raise
-        except yaml.YAMLError:
-            raise error from None
+    """Parse the first YAML document of a small file. Raises yaml.YAMLError."""
+    return next(yaml.load_all(data, Loader=FileLoader), None)
 
 
-def _check_bounds(stream: str | bytes, parser: type[yaml.SafeLoader]) -> None:
+def _check_bounds(stream: str | bytes) -> None:
     """Raise BoundError if a YAML text is nested too deeply, or its aliases expand to too much data.
 
     A syntax error ends the check silently. That is safe, because loading the text then fails at the same place.
     """
     with contextlib.suppress(yaml.reader.ReaderError, yaml.scanner.ScannerError, yaml.parser.ParserError):
-        for _ in bounded(yaml.parse(stream, Loader=parser)):
+        for _ in bounded(yaml.parse(stream, Loader=_LOADER)):
             pass

@@ -35,7 +35,7 @@ contexts:
 TLS = "server: 'https://127.0.0.1:{port}', certificate-authority: ca.crt"
 SAME = {
     "token": (TLS, "token: t0ken"),
-    "empty fields": (f"{TLS}, proxy-url:, tls-server-name: ''", "token: t0ken, tokenFile:, as:, exec:"),
+    "empty fields": (f"{TLS}, proxy-url: , tls-server-name: ''", "token: t0ken, tokenFile: , as: , exec: "),
     "token file": (TLS, "tokenFile: token"),
     "token file beside a token": (TLS, "tokenFile: token, token: other"),
     "absent token file beside a token": (TLS, "tokenFile: absent, token: other"),

@@ -12,7 +12,7 @@ from cluster.api.kubeconfig import _load_kubeconfig
 from cluster.config.configmap import parse_config
 from cluster.errors import ConfigError, CredentialsError
 from cluster.yamlbounds import MAX_ALIASED_CHARACTERS, MAX_ALIASED_VALUES, MAX_DEPTH, BoundError
-from cluster.yamlfiles import FileLoader, first_document
+from cluster.yamlfiles import FileLoader
 from vipring.plan.objectfiles import load
 from vipring.simulate.runner import SimulateError, find_plan
 
@@ -54,11 +54,6 @@ def test_every_reader_refuses_in_one_line(tmp_path: Path, text, words):
         assert words in line
         assert "line " in line
         assert "\n" not in line
-
-
-def test_the_parser_in_python_has_the_same_bounds():
-    with pytest.raises(BoundError):
-        first_document(b"only-python-reads: {this:, way: 1}\n" + HOSTILE["lists"][0].encode())
 
 
 @pytest.mark.parametrize(

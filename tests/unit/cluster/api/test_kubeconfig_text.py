@@ -57,9 +57,21 @@ def test_a_tab_behind_a_value_is_no_part_of_it(tmp_path):
 
 
 @pytest.mark.parametrize("value", ["!!bool S3cret", "!!timestamp S3cret", "!!int S3cret"])
-def test_a_value_that_does_not_fit_its_tag_is_an_error_beside_an_empty_field_too(tmp_path, value):
+def test_a_value_that_does_not_fit_its_tag_is_an_error(tmp_path, value):
     file = tmp_path / "config"
-    file.write_text(f"{LOGIN}x\n- {{name:, user: {{token: {value}}}}}\n")
+    file.write_text(f"{LOGIN}x\n- {{name: x, user: {{token: {value}}}}}\n")
     with pytest.raises(CredentialsError, match="is not YAML") as caught:
         kubeconfig_access([file])
     assert "S3cret" not in str(caught.value)
+
+
+@pytest.mark.parametrize("user", ["{as:, token: S3cret}", "{token: S3cret, as:}", "{as-groups:[S3cret]}"])
+def test_a_colon_without_a_blank_in_braces_gets_one_line_with_the_remedy(tmp_path, user):
+    file = tmp_path / "config"
+    file.write_text(f"{LOGIN}x\n- {{name: other, user: {user}}}\n")
+    with pytest.raises(CredentialsError) as caught:
+        kubeconfig_access([file])
+    assert str(caught.value) == (
+        f"{file}: line 8: is not YAML: "
+        "between braces or brackets, a blank has to follow a key's colon, as in {a: , b: c}"
+    )
