@@ -1,4 +1,4 @@
-"""The size limits for one Service, and the consequence of exceeding each (docs/reference/limits/README.md). Pure."""
+"""The size limits for one Service, and the consequence of exceeding each (docs/reference/limits/scale.md). Pure."""
 
 from __future__ import annotations
 
