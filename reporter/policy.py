@@ -44,7 +44,7 @@ async def publication_fault(client: ApiClient, namespace: str) -> str:
     """Test that the admission policy rejects a forbidden patch of the ConfigMap that lists dead nodes' Pod addresses.
 
     Returns "" if it does, and otherwise the problem. A failure does not keep the reporter from marking Pods as not
-    ready, because the installed manifests may be from a vipring version without this ConfigMap.
+    ready, because only the resets of connections need this ConfigMap.
     """
     return await _fault(client, config_map_path(namespace))
 

@@ -39,6 +39,10 @@ async def tour(cluster, **service_spec):
     cluster.add_service("web", **service_spec)
     async with ibgp_router(cluster):
         leader = cluster.start("controller")
+        # While no speaker runs, the controller looks for the reason.
+        await cluster.until(
+            lambda: any((asked.verb, asked.resource) == ("list", "events") for asked in cluster.api.granted)
+        )
         speakers = await cluster.start_speakers()
         cluster.start("controller", node="n2")
         if has_reporter:
