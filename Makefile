@@ -187,7 +187,7 @@ PARTS ?= $(foreach stage,$(STAGES),"test STAGES=$(stage) SLOW=all") test-newest 
 test-all:  ## every test, with the slow ones (hours)
 	@$(PYTHON) -m tools.run_parts $(PARTS)
 
-generate: $(STAMP)  ## rewrite the CRDs, docs/reference/cli.md and other generated files
+generate: $(STAMP)  ## rewrite the CRDs, cli.md and other generated files
 	$(BIN)/python -m tools.generate
 
 lint: $(STAMP)  ## ruff, mypy --strict and the import contracts
