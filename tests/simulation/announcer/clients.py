@@ -89,7 +89,10 @@ class Clients:
         self._unaware: set[Vip] = set()
         """Addresses of owners behind a cut that have missed the gateway too briefly to take its answer as the end."""
         self._astray: set[Of] = set()
-        """What no datagram has reached since such an owner was the only one to tell (docs/reference/limits/failover.md)."""
+        """What no datagram has reached since such an owner was the only one to tell.
+
+        See docs/reference/limits/failover.md.
+        """
         self._owners: dict[Vip, tuple[list[str], float]] = {}
         self._taking: dict[Vip, dict[str, Taking]] = {}
         self.worst_unserved = 0.0

@@ -66,9 +66,10 @@ class ResponderModel(_Child):
         self.owned = set()
         self.gateway = GatewayPath.CLEAN
         self._answers = answers
-        self._channel.send(
-            layer2.InterfacesChanged((InterfaceView(INDEX, INTERFACE, bytes(6), (own_address,)),))
+        self.interfaces = layer2.InterfacesChanged(
+            (InterfaceView(INDEX, INTERFACE, bytes(6), (own_address,)),)
         )
+        self._channel.send(self.interfaces)
 
     def _obey(self, command):
         match command:

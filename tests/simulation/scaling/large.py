@@ -115,6 +115,9 @@ class StubProbes:
         self._replies = []
         return replies
 
+    def close(self):
+        pass
+
 
 class LargeCluster:
     """The speaker of OWN, and the changes that it can be told of. `running` makes one."""
@@ -195,7 +198,7 @@ async def _apply_rules(link):
                 process.send(messages.Counters())
 
 
-def _stubs(ring, probes, own):
+def stubs(ring, probes, own):
     """What replaces each name that would use the machine's network."""
     listing = Listing([LocalSegment(ETH0, "eth0", own)], frozenset(), {ETH0: "eth0"})
     writer = SimpleNamespace(run=lambda *_: anyio.sleep_forever(), event=lambda *_: True)
@@ -230,7 +233,7 @@ async def running(nodes):
         own = ip_interface((address_of(OWN), 16))
         stack.enter_context(ring.sender)
         stack.enter_context(ring.events)
-        for name, stub in _stubs(ring, probes, own).items():
+        for name, stub in stubs(ring, probes, own).items():
             stack.enter_context(patch(name, stub))
         options = RingOptions(bind_address=str(own.ip), labels="a=b", namespace="x")
         speaker = Speaker(
