@@ -12,11 +12,9 @@ from pathlib import Path
 from urllib.parse import parse_qsl, urlsplit
 
 import msgspec
-from msgspec.structs import replace
 
 from chaos.lab.apiserver.tls import make_certificate
 from chaos.lab.kubeconfig import kubeconfig_text
-from speaker.status import TABLE
 from tests.clusters import Cluster
 
 HANG_S = 60.0
@@ -54,7 +52,6 @@ class ClusterApi(ThreadingHTTPServer):
         self.lists: dict[str, list] = {}
         self.documents: dict[str, object] = {}
         self.delay_s = 0.0
-        self.knows_views = True
         self.serving: tuple[str, ...] = ()
         self.edit = lambda status: status
         self.over = threading.Event()
@@ -86,16 +83,7 @@ class ClusterApi(ThreadingHTTPServer):
         self.asked[node, query.get("view", "")] += 1
         if node in cluster.dead:
             return None
-        if self.knows_views:
-            return self.edit(cluster.status(node, query.get("view", "")))
-        vips = (replace(vip, announcing=owner == node) for owner, own in cluster.owned.items() for vip in own)
-        return replace(
-            cluster.status(node, TABLE),
-            view="",
-            now="",
-            addresses=(),
-            vips=() if "service" in query else (*vips,),
-        )
+        return self.edit(cluster.status(node, query.get("view", "")))
 
     def _meta(self, key, **more):
         namespace, _, name = key.rpartition("/")

@@ -11,6 +11,7 @@ from typer.testing import CliRunner
 
 from chaos import released
 from tests.lab.support.page_process import overview, running
+from tests.recorded import record
 from vipring.cli import app
 from vipring.health import bundle
 
@@ -59,8 +60,14 @@ def test_doctor_finds_the_fault(commit):
     assert "UnknownPool" in read(commit, "doctor", status=1)
 
 
+def test_doctor_gives_every_finding(commit):
+    for finding in json.loads(read(commit, "doctor", "--json", status=1))["findings"]:
+        record("{severity} {id}: {object}: {cause}\n  {remedy}".format_map(finding))
+
+
 def test_forecast_gives_what_it_can(commit):
     found = json.loads(read(commit, "forecast", "--json", status=0))
+    record(*found["warnings"], *found["notes"])
     known = {each["name"]: each["today"]["at_least"] for each in found["rows"]}
     assert (known["default/echo-1"], found["left_out"]) == ("90s", ["default/lost"])
 

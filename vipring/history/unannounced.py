@@ -49,10 +49,7 @@ class _Record(NamedTuple):
 def lapses(
     sources: Sequence[Source], members: Iterable[MemberEvent], missing: Iterable[Gap], now: float
 ) -> dict[str, list[Lapse]]:
-    """Return each address's lapses in order. `missing` are the gaps in the journals.
-
-    Speakers before 0.10.0 record none.
-    """
+    """Return each address's lapses in order. `missing` are the gaps in the journals."""
     witnesses = [each for each in sources if each.run.unannounced.until and each.run.joined is not None]
     logs = [_by_address(each) for each in witnesses]
     without_session = _without_session(sources, missing)

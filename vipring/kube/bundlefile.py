@@ -33,7 +33,7 @@ MOST_BYTES: Final = 192 * 2**20
 MOST_MEMORY: Final = 380 * 2**20
 """The memory limit for a decompressed bundle and its decoded parts. The interpreter needs about 70 MiB more."""
 LARGE: Final = "VIPRING_LARGE_BUNDLE"
-"""The environment variable that lifts the memory limit and allows bundles up to _LARGE_BYTES, as before 0.3.0."""
+"""The environment variable that lifts the memory limit and allows bundles up to _LARGE_BYTES."""
 _LARGE_BYTES: Final = 512 * 2**20
 _COST: Final = {b"{": 1000, b"[": 200, b",": 60}
 """The estimated bytes of memory per decoded JSON object, array and value, including data derived from them."""

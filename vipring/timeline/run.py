@@ -7,12 +7,11 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
-import msgspec
-
 from cluster.api.client import ApiClient
 from cluster.errors import ClusterError
 from cluster.objects import Service
 from cluster.services.slim import read_service
+from vipring.health import bundle
 from vipring.history.collect import Collector
 from vipring.history.incidents import show
 from vipring.history.journals import Journals
@@ -24,12 +23,6 @@ from vipring.kube.installation import locate, locate_beside, meanings, service_n
 from vipring.kube.pods import reporters, speakers
 from vipring.terminal import all_or_nothing, console, fail, print_json, progress_line
 from vipring.timeline.select import Window, as_address, of_addresses, select, until
-
-
-class _Bundle(msgspec.Struct):
-    """The part of `doctor --bundle` that this command reads."""
-
-    journals: Journals
 
 
 def run(
@@ -44,10 +37,9 @@ def run(
     """Print the timeline for `window`, optionally for one Service, address or node. `everything` is --all."""
     try:
         if isinstance(source, Path):
-            journals = bundlefile.read(source, _Bundle).journals
+            journals = bundle.read_journals(source)
             keys = meanings(name or "", service_namespaces(namespace)).keys
             with all_or_nothing(), bundlefile.evaluating(source):
-                bundlefile.require_date(journals.wall)
                 _print(journals, window, name, keys, None, as_json=as_json, everything=everything)
         elif name is None:
             where = locate(source, namespace)

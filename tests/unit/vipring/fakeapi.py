@@ -13,9 +13,11 @@ from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Literal
-from urllib.parse import parse_qs, urlsplit
+from urllib.parse import parse_qs, parse_qsl, urlsplit
 
 from typing_extensions import override
+
+from tests.unit.vipring.query.answers import in_view
 
 PODS = "/api/v1/namespaces/metallb-system/pods"
 HANG_S = 30.0
@@ -87,7 +89,9 @@ def fake_api(
                 return
             pod = by_path[url.path]
             api.asked.append(pod.node)
-            api.services += parse_qs(url.query).get("service", [])
+            query = dict(parse_qsl(url.query))
+            if "service" in query:
+                api.services.append(query["service"])
             match pod.answer:
                 case "hang":
                     over.wait(HANG_S)
@@ -100,7 +104,8 @@ def fake_api(
                 case int(code):
                     self._send(code, {"kind": "Status", "message": "no route"})
                 case body:
-                    self._send(200, body(api.services[-1]) if callable(body) else body)
+                    full = body(query.get("service", "")) if callable(body) else body
+                    self._send(200, in_view(full, query.get("view", "")))
 
         def _send(self, code: int, answer: object) -> None:
             body = answer if isinstance(answer, bytes) else json.dumps(answer).encode()

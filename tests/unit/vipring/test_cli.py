@@ -9,11 +9,13 @@ from contextlib import contextmanager
 from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
+from urllib.parse import parse_qsl, urlsplit
 
 import pytest
 from typer.testing import CliRunner
 from typing_extensions import override
 
+from tests.unit.vipring.query.answers import in_view
 from vipring import __version__, tables
 from vipring.cli import app, console
 
@@ -24,14 +26,15 @@ runner = CliRunner(env={"COLUMNS": "200"})
 
 @contextmanager
 def serving(body: bytes, code: int = 200) -> Iterator[str]:
-    """A server that gives every request the same answer; yields its URL."""
+    """A server that gives every request the same answer, in the view that it asks for; yields its URL."""
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self) -> None:
+            answer = in_view(body, dict(parse_qsl(urlsplit(self.path).query)).get("view", ""))
             self.send_response(code)
-            self.send_header("Content-Length", str(len(body)))
+            self.send_header("Content-Length", str(len(answer)))
             self.end_headers()
-            self.wfile.write(body)
+            self.wfile.write(answer)
 
         @override
         def log_message(self, *args: object) -> None:

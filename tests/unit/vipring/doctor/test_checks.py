@@ -8,8 +8,8 @@ import yaml
 from msgspec.structs import replace
 
 from cluster.objects import EndpointSlice, Pod
-from speaker.status import RelayStatus
 from tests.clusters import snapshot
+from tests.edits import edited
 from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import diagnosis, findings
 from vipring import manifests
@@ -22,6 +22,11 @@ from vipring.kube.apitypes import Ingress, Workload
 
 CLUSTER = snapshot()
 SERVICE = CLUSTER.services[0].key
+
+
+def kernels_unknown(known):
+    """The snapshot in which no speaker could read whether its kernel answers ARP for kube-ipvs0."""
+    return edited(known, {"speakers * status responder kernel_answers": None})
 
 
 def ids(cluster=CLUSTER, **seen):
@@ -162,12 +167,9 @@ def test_only_metallbs_webhooks_that_can_refuse_count(name, policy, count):
 def test_strict_arp_in_the_config_map(settings, faulty):
     files = ["{", "kind: Config", yaml.safe_dump({"kind": "KubeProxyConfiguration", **settings})]
     proxy = facts.configured_proxy("ConfigMap kube-system/kube-proxy", files)
-    assert ids(kube_proxy=proxy) == ["StrictArpOff"] * faulty
-    assert ids(snapshot(routed=1), kube_proxy=proxy) == []
-    known = CLUSTER
-    for each in CLUSTER.speakers:
-        known = with_status(known, each.node, responder=replace(each.status.responder, kernel_answers=False))
-    assert ids(known, kube_proxy=proxy) == [], "the speakers' kernels know better"
+    assert ids(kernels_unknown(CLUSTER), kube_proxy=proxy) == ["StrictArpOff"] * faulty
+    assert ids(kernels_unknown(snapshot(routed=1)), kube_proxy=proxy) == []
+    assert ids(kube_proxy=proxy) == [], "the speakers' kernels know better"
 
 
 @pytest.mark.parametrize(
@@ -185,13 +187,9 @@ def test_strict_arp_in_flags(flags, expected):
     assert (proxy and (proxy.ipvs, proxy.strict_arp)) == expected
 
 
-def test_strict_arp_passes_unread_only_where_the_relay_proves_another_mode():
+def test_strict_arp_passes_unread_only_where_the_kernels_settings_are_known():
     assert ids() == []
-    assert ids(with_status(CLUSTER, "n2", relay=RelayStatus("off", "off"))) == [
-        "RelayOff",
-        "ReporterOff",
-        "NotChecked",
-    ]
+    assert ids(kernels_unknown(CLUSTER)) == ["NotChecked"]
 
 
 @recorded

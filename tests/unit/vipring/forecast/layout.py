@@ -103,7 +103,9 @@ class Layout:
             users[app.address] = (*users.get(app.address, ()), key)
         announce(world.cluster, world.snapshot().topology, users)
         of_sessions = world.set_sessions(hold_time_s=int(self.hold_time.removesuffix("s"))).edit
-        of_relays = world.set_relay(**{} if self.relay else {"state": "unavailable", "resets": None}).edit
+        of_relays = world.set_relay(
+            **{} if self.relay else {"state": "unavailable", "resets": None, "working_versions": ()}
+        ).edit
         world.edit = lambda status: of_relays(of_sessions(status))
 
     def forecast(self):

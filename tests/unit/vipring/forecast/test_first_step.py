@@ -193,9 +193,8 @@ def test_no_first_step_raises_the_total_or_announces_another_count_than_it_gives
     [
         {"reason_code": "NodeShortage"},
         {"reason_code": "KernelRefused", "working_versions": (4,)},
-        {"reason_code": "KernelRefused", "reason": "the kernel refused the nftables rules for IPv6"},
     ],
-    ids=["shortage", "IPv4 works", "IPv4 works on a speaker before 0.10.0"],
+    ids=["shortage", "IPv4 works"],
 )
 def test_policy_local_is_not_offered_for_a_shortage_or_if_one_ip_version_is_relayed(relay):
     known = replace(NO_RELAY, metallb="").world().snapshot()

@@ -1,7 +1,6 @@
 """What a site's requests pass: Traefik's own kinds, login services and ExternalNames."""
 
 import pytest
-from msgspec.structs import replace
 
 from tests.unit.vipring.forecast.world import DIRECT, FRONT, SHOP, SITE, TRAEFIK, World
 from vipring.forecast.document import exceeding, forecast
@@ -158,9 +157,3 @@ def test_an_external_name_is_followed_as_far_as_it_can_be(name, expected):
 def test_an_ingress_route_that_leads_nowhere_keeps_the_exit_status(host):
     found = forecast(routed(f"Host(`{host}`)", services=[{"name": "absent"}]).snapshot())
     assert (exceeding(found, 3600), host in found.warnings[0]) == (([], []), True)
-
-
-def test_an_older_bundle_gets_a_warning():
-    snapshot = World().snapshot()
-    older = replace(snapshot, topology=replace(snapshot.topology, follows_logins=False))
-    assert (forecast(snapshot).warnings, "IngressRoutes" in forecast(older).warnings[0]) == ([], True)

@@ -159,16 +159,16 @@ def test_a_controller_that_does_not_answer_is_not_blamed_on_rights():
 
 
 @pytest.mark.system
-@pytest.mark.parametrize("released", [False, True])
-def test_the_collector_asks_the_leader(tmp_path, released):
+@pytest.mark.parametrize("listed", [False, True])
+def test_the_collector_asks_the_leader(tmp_path, listed):
     status = msgspec.to_builtins(Cluster().controller())
-    answer = status if released else status | msgspec.to_builtins(inventory([]))
-    pod = FakePod("n1", msgspec.json.encode(answer), component="controller")
+    answer = inventory([]) if listed else Inventory()
+    pod = FakePod("n1", msgspec.json.encode(status | msgspec.to_builtins(answer)), component="controller")
     objects = {"/api/v1/services": {"items": [msgspec.to_builtins(SHOP)]}}
     with fake_api(tmp_path, pod, objects=objects) as api:
         known = collect(Where(kubeconfig=api.kubeconfig, ask_s=60), wait_s=60)
     assert (known.comparison.controller, known.unread) == ("controller-n1", {})
-    assert [each.service for each in known.comparison.differences] == ["a/shop"] * (not released)
+    assert [each.service for each in known.comparison.differences] == ["a/shop"] * listed
 
 
 @recorded
@@ -193,7 +193,7 @@ def test_the_nodes_addresses_in_every_status_are_no_duplicates():
     assert told(seen(service("blog", "198.18.0.11"), service("shop", "198.18.0.11"))) == []
 
 
-def test_an_old_bundle_does_not_say_who_may_share():
+def test_no_duplicate_is_reported_if_the_sharing_keys_are_unknown():
     tree = msgspec.to_builtins(seen(service("blog", ANNOUNCED), SHOP))
     del tree["comparison"]
     for each in tree["services"]:

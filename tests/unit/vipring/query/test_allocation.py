@@ -8,7 +8,9 @@ from pathlib import Path
 import pytest
 from typer.testing import CliRunner
 
+from cluster.remedies.allocation import Allocation
 from tests.unit.vipring.fakeapi import FakePod, fake_api
+from tests.unit.vipring.health.snapshots import remedies
 from vipring.cli import app
 
 pytestmark = pytest.mark.system
@@ -29,6 +31,7 @@ GOOD = {
 
 
 def controller(**changed):
+    changed["remedies"] = remedies(Allocation.OTHER, *changed.get("pending", ()), *changed.get("lacking", ()))
     return FakePod("n2", json.dumps({**GOOD, **changed}).encode(), component="controller")
 
 
@@ -44,43 +47,47 @@ def explained(tmp_path, service, *pods):
 
 
 @pytest.mark.parametrize(
-    ("pods", "kind", "words"),
+    ("pods", "expected", "words"),
     [
-        ([], "ControllerAbsent", "`kubectl describe replicaset -n metallb-system --kubeconfig "),
+        (
+            [],
+            ["ControllerAbsent", "ServiceStarting"],
+            "`kubectl describe replicaset -n metallb-system --kubeconfig ",
+        ),
         (
             [FakePod("n2", 503, ready=False, phase="Pending", component="controller")],
-            "ControllerAbsent",
+            ["ControllerAbsent", "ServiceStarting"],
             "Pending",
         ),
         (
             [controller(config={"loaded": False, "stale": True, "error": "pools[0]: no name"})],
-            "ConfigRefused",
+            ["ConfigRefused", "ServiceStarting"],
             "pools[0]: no name",
         ),
         (
             [controller(pending={"default/new": "lan is full", "default/a": "no"})],
-            "ServicePending",
+            ["ServicePending"],
             "no address: lan is full",
         ),
         (
             [controller(api_errors={"services": "403 Forbidden"})],
-            "ApiServerUnreachable",
+            ["ApiServerUnreachable", "ServiceStarting"],
             "services: 403 Forbidden",
         ),
-        ([controller(ready=False)], "ControllerNotReady", "it is still loading objects"),
-        ([controller()], None, "reports no problem"),
-        ([FakePod("n2", 503, component="controller")], None, "reason is unknown: 503"),
+        ([controller(ready=False)], ["ControllerNotReady", "ServiceStarting"], "it is still loading objects"),
+        ([controller()], ["ServiceStarting"], "reports no problem"),
+        ([FakePod("n2", 503, component="controller")], ["ServiceStarting"], "reason is unknown: 503"),
         (
             [controller(pools=[], pending={"default/new": "no pools"})],
-            None,
+            [],
             "cannot give it an address: no pools",
         ),
     ],
     ids=["none", "not running", "refused", "pending", "no API", "not ready", "well", "silent", "no pools"],
 )
-def test_explain_says_why_the_controller_gives_a_service_no_address(tmp_path, pods, kind, words):
+def test_explain_says_why_the_controller_gives_a_service_no_address(tmp_path, pods, expected, words):
     kinds, said = explained(tmp_path, "new", SPEAKER, *pods)
-    assert (kinds, words in said) == ([kind] if kind else [], True)
+    assert (kinds, words in said) == (expected, True)
 
 
 def test_explain_says_why_there_is_one_address_where_two_should_be(tmp_path):

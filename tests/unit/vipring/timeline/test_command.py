@@ -75,12 +75,16 @@ def test_bad_input_gets_one_line(bundle, arguments, status, line):
 
 
 @pytest.mark.system
-def test_speakers_of_a_release_without_a_journal_are_named_as_such(tmp_path):
-    objects = {f"{PODS}/speaker-n1:7472/proxy/journal": 404}
-    with fake_api(tmp_path, FakePod("n1", b""), objects=objects) as api:
+def test_metallbs_speakers_are_named_as_having_no_journal(tmp_path):
+    pod = FakePod("n1", b"").listed()
+    pod["spec"]["containers"] = [{"name": "speaker", "image": "metallb/speaker:v0.14.9"}]
+    objects = {PODS: {"items": [pod]}, f"{PODS}/speaker-n1:7472/proxy/journal": 404}
+    with fake_api(tmp_path, objects=objects) as api:
         done = runner.invoke(app, ["timeline", "--kubeconfig", api.kubeconfig])
     assert done.exit_code == 1
-    assert "on n1 its speaker is older, and keeps no journal; `vipring members --from-logs`" in done.stderr
+    assert (
+        "on n1 its speaker is MetalLB's, and keeps no journal; `vipring members --from-logs`" in done.stderr
+    )
 
 
 @asynccontextmanager
