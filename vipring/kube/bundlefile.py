@@ -21,6 +21,7 @@ from typing_extensions import override
 
 from cluster.text import shown
 from vipring import manifests
+from vipring.savedtext import encoding_of
 
 T = TypeVar("T")
 
@@ -105,8 +106,7 @@ def _unpacked(path: Path) -> bytearray:
         stream = _Peeked(file)
         if stream.start.startswith(_GZIP):
             stream = _Peeked(gzip.GzipFile(fileobj=stream))
-        wide = stream.start.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-        decoder = codecs.getincrementaldecoder("utf-16" if wide else "utf-8-sig")()
+        decoder = codecs.getincrementaldecoder(encoding_of(stream.start))()
         data = bytearray()
         most = _LARGE_BYTES if os.environ.get(LARGE) else MOST_BYTES
         while chunk := stream.read(_CHUNK):

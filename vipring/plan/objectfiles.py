@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import codecs
 import contextlib
 import json
 import re
@@ -34,6 +33,7 @@ from vipring.plan.apply import Tree, applied, from_cluster, part
 from vipring.plan.clusterips import after_change, lacks_cluster_ip, with_cluster_ips
 from vipring.plan.objecterrors import is_read, mistake, title
 from vipring.plan.resourcefiles import ResourceFiles, belongs, in_group, refused_change
+from vipring.savedtext import encoding_of
 
 T = TypeVar("T", bound=Object)
 
@@ -232,11 +232,11 @@ def text_of(data: bytes) -> str:
 
     Raises ValueError for invalid bytes. For UTF-8, the message names the line.
     """
-    if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return data.decode("utf-16")
     try:
-        return data.decode("utf-8-sig")
+        return data.decode(encoding_of(data))
     except UnicodeDecodeError as error:
+        if error.encoding != "utf-8":
+            raise
         line = data.count(b"\n", 0, error.start) + 1
         raise ValueError(
             f"line {line}: is not UTF-8, so kubectl would refuse it too: save the file as UTF-8"

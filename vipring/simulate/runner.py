@@ -25,6 +25,7 @@ from gossip.simulator.faults import Plan, most_members, unknown_names
 from gossip.simulator.plans import PLANS, plan_from
 from gossip.simulator.shrink import shrink
 from gossip.simulator.trial import Outcome, Setting, run
+from vipring.savedtext import encoding_of
 from vipring.tables import print_table, table
 
 
@@ -65,7 +66,8 @@ def find_plan(name: str, members: int) -> Plan:
         if not path.is_file():
             raise SimulateError(f"--faults {name!r}: neither a file nor one of {', '.join(PLANS)}")
         try:
-            text = path.read_text(encoding="utf-8-sig")
+            data = path.read_bytes()
+            text = data.decode(encoding_of(data))
         except (OSError, UnicodeDecodeError):
             raise SimulateError(f"{name}: not a readable text file") from None
         try:

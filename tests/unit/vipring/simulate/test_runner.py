@@ -70,14 +70,16 @@ def test_the_same_seed_gives_the_same_figures(tmp_path: Path) -> None:
     assert documents[0]["first_dead_s"]["p50"] > 4.0, "memberlist's own timers"
 
 
-def test_a_plan_from_a_file(tmp_path: Path) -> None:
+def test_a_plan_from_a_file_as_powershell_saves_it(tmp_path: Path) -> None:
     plan = tmp_path / "plan.yaml"
     plan.write_text(
         "about: two die, one after the other\n"
         "network: {loss: 0.01, latency: {shape: exponential}}\n"
         "faults:\n"
         "- {kind: crash, members: [n2]}\n"
-        "- {kind: crash, members: [n4], at_s: 2}\n"
+        "- {kind: crash, members: [n4], at_s: 2}\n",
+        encoding="utf-16",
+        newline="\r\n",
     )
     facts = tmp_path / "facts.json"
     code, output = simulate(
