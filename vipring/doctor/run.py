@@ -29,7 +29,7 @@ from vipring.health.snapshot import Snapshot
 from vipring.history import collect as timeline
 from vipring.history.journals import Journals
 from vipring.history.merge import merge
-from vipring.kube import lab
+from vipring.kube import bundlefile, lab
 from vipring.kube.client import SourceError, Where
 from vipring.kube.installation import locate
 from vipring.kube.scale import Progress
@@ -52,9 +52,9 @@ def from_bundle(path: Path, where: Where, *, as_json: bool) -> int:
     """Print the diagnosis of a saved bundle. Returns the exit status."""
     try:
         snapshot = bundle.read_snapshot(path)
-        with bundle.evaluating(path):
+        with bundlefile.evaluating(path):
             found = diagnosis(snapshot)
-    except bundle.BundleError as error:
+    except bundlefile.BundleError as error:
         fail(f"--from {error}", 2)
     tell(shown(f"as of {snapshot.taken}"))
     return _print(found, replace_fields(where, namespace=snapshot.namespace), as_json=as_json)
@@ -138,8 +138,8 @@ def _print(found: Diagnosis, where: Where, *, as_json: bool) -> int:
 
 def _save(path: Path, report: bundle.Bundle) -> None:
     try:
-        bundle.write(path, report)
-    except bundle.BundleError as error:
+        bundlefile.write(path, report)
+    except bundlefile.BundleError as error:
         fail(f"--bundle {error}", 2)
     lacks = f", without {few(report.left_out)}" if report.left_out else ""
     tell(f"saved {path}{lacks}; it holds names and addresses, but no key or password")

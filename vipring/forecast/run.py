@@ -15,6 +15,7 @@ from vipring.health import bundle
 from vipring.health.collecting.collect import collector
 from vipring.health.collecting.topology.reader import read_topology
 from vipring.health.snapshot import Snapshot
+from vipring.kube import bundlefile
 from vipring.kube.client import SourceError, Where
 from vipring.kube.installation import locate
 from vipring.kube.scale import Progress
@@ -27,9 +28,9 @@ def from_bundle(path: Path, node: str | None) -> Forecast:
     """Make the forecast from a saved support bundle. Exits with 2 if that fails."""
     try:
         snapshot = bundle.read_snapshot(path)
-        with bundle.evaluating(path):
+        with bundlefile.evaluating(path):
             found = forecast(snapshot, node)
-    except bundle.BundleError as error:
+    except bundlefile.BundleError as error:
         fail(f"--from {error}", 2)
     except ForecastError as error:
         fail(shown(str(error), _LINE), 2)

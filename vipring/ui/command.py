@@ -45,7 +45,7 @@ def ui(
     import anyio
 
     from cluster.api.client import system_reason
-    from vipring.health.bundle import BundleError, evaluating
+    from vipring.kube.bundlefile import BundleError, evaluating
     from vipring.ui import run, server
 
     try:

@@ -92,7 +92,7 @@ def test_a_password_that_is_also_a_name_is_not_given_away(password):
 @pytest.fixture
 def saved(tmp_path):
     path = tmp_path / "report"
-    bundle.write(path, bundle.Bundle(snapshot=snapshot(dead=["n2"])))
+    bundlefile.write(path, bundle.Bundle(snapshot=snapshot(dead=["n2"])))
     return path
 
 
@@ -149,7 +149,7 @@ def refusal(command, path):
 
 @pytest.mark.parametrize("command", COMMANDS)
 def test_values_that_do_not_fit_get_one_line(saved, command):
-    bundle.write(saved, bundle.Bundle(snapshot=snapshot(routed=2), journals=bundle.read(BUNDLE).journals))
+    bundlefile.write(saved, bundle.Bundle(snapshot=snapshot(routed=2), journals=bundle.read(BUNDLE).journals))
     tree = json.loads(gzip.decompress(saved.read_bytes()))
     tree["snapshot"]["table"]["node_sets"] = []
     tree["journals"]["wall"] = 1e300 if command == ["timeline"] else tree["journals"]["wall"]

@@ -10,6 +10,7 @@ from tests.clusterapi import served
 from tests.unit.vipring.forecast.world import CLAIM, DIRECT, FRONT, ROUTED, SHOP, SITE, STICKY, TRAEFIK, World
 from vipring.cli import app
 from vipring.health import bundle
+from vipring.kube import bundlefile
 
 
 def run(*words):
@@ -19,7 +20,7 @@ def run(*words):
 @pytest.fixture
 def saved(tmp_path):
     def save(world, *words):
-        bundle.write(tmp_path / "bundle", bundle.Bundle(snapshot=world.snapshot()))
+        bundlefile.write(tmp_path / "bundle", bundle.Bundle(snapshot=world.snapshot()))
         return run("forecast", "--from", tmp_path / "bundle", *words)
 
     return save
