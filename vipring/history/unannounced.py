@@ -42,7 +42,7 @@ class _Record(NamedTuple):
     lapses: Sequence[Lapse]
 
     def at(self, moment: float) -> Lapse | None:
-        begun = bisect_right(self.lapses, moment, key=lambda each: each.start)
+        begun = bisect_right(self.lapses, moment, key=lambda lapse: lapse.start)
         return self.lapses[begun - 1] if begun and moment < self.lapses[begun - 1].end else None
 
 
@@ -50,19 +50,21 @@ def lapses(
     sources: Sequence[Source], members: Iterable[MemberEvent], missing: Iterable[Gap], now: float
 ) -> dict[str, list[Lapse]]:
     """Return each address's lapses in order. `missing` are the gaps in the journals."""
-    witnesses = [each for each in sources if each.run.unannounced.until and each.run.joined is not None]
-    logs = [_by_address(each) for each in witnesses]
+    witnesses = [
+        source for source in sources if source.run.unannounced.until and source.run.joined is not None
+    ]
+    logs = [_by_address(source) for source in witnesses]
     without_session = _without_session(sources, missing)
-    leaves = [each.at for each in members if each.event == "left"]
+    leaves = [member.at for member in members if member.event == "left"]
     found = {}
     for address in {address for log in logs for address in log}:
         records = [
             _record(source, log.get(address, ()), now) for source, log in zip(witnesses, logs, strict=True)
         ]
         found[address] = [
-            each
-            for each in _agreed(records, without_session)
-            if min(each.end, now) - each.start >= SAME_S and not _is_restart(each, leaves, now)
+            lapse
+            for lapse in _agreed(records, without_session)
+            if min(lapse.end, now) - lapse.start >= SAME_S and not _is_restart(lapse, leaves, now)
         ]
     return found
 
@@ -71,14 +73,14 @@ def _by_address(source: Source) -> dict[str, list[UnannouncedEntry]]:
     entries = source.run.unannounced.entries
     dropped = set(source.run.still_unannounced).difference(entries)
     found = defaultdict(list)
-    for entry in sorted((*dropped, *entries), key=lambda each: each.at):
+    for entry in sorted((*dropped, *entries), key=lambda logged: logged.at):
         found[entry.address].append(entry)
     return found
 
 
 def _record(source: Source, entries: Sequence[UnannouncedEntry], now: float) -> _Record:
     covered = source.covers(source.run.unannounced)
-    times = [source.started + each.at for each in entries]
+    times = [source.started + entry.at for entry in entries]
     found = []
     for entry, (start, end) in zip(entries, pairwise([*times, covered.end]), strict=True):
         overdue = entry.reason == Reason.STARTING and min(end, now) - start >= POD_START_S
@@ -91,13 +93,13 @@ def _record(source: Source, entries: Sequence[UnannouncedEntry], now: float) -> 
 
 def _agreed(records: Sequence[_Record], without_session: Sequence[Span]) -> list[Lapse]:
     """Merge the speakers' records of one address."""
-    spans = [each.known for each in records]
-    spans += (Span(lapse.start, lapse.end) for each in records for lapse in each.lapses)
+    spans = [record.known for record in records]
+    spans += (Span(lapse.start, lapse.end) for record in records for lapse in record.lapses)
     cuts = sorted({at for span in (*spans, *without_session) for at in span})
     found: list[Lapse] = []
     for start, end in pairwise(cuts):
-        views = [each.at(start) for each in records if each.known.start <= start < each.known.end]
-        lapse = _vote(views, no_session=any(each.start <= start < each.end for each in without_session))
+        views = [record.at(start) for record in records if record.known.start <= start < record.known.end]
+        lapse = _vote(views, no_session=any(span.start <= start < span.end for span in without_session))
         if lapse is None:
             continue
         if found and (found[-1].end, found[-1].reason) == (start, lapse.reason):
@@ -112,13 +114,13 @@ def _vote(views: Sequence[Lapse | None], *, no_session: bool) -> Lapse | None:
 
     A speaker knows only its own BGP sessions, so the reason noSession counts only if no node had one (`no_session`).
     """
-    seen = [each for each in views if each is not None]
-    votes = Counter(each.reason for each in seen if each.reason != Reason.NO_SESSION)
+    seen = [view for view in views if view is not None]
+    votes = Counter(lapse.reason for lapse in seen if lapse.reason != Reason.NO_SESSION)
     if 2 * votes.total() > len(views):
         ((reason, _),) = votes.most_common(1)
         if reason not in _OF_MEMBERS or votes.total() == len(views):
-            return next(each for each in seen if each.reason == reason)
-    return next((each for each in seen if no_session and each.reason == Reason.NO_SESSION), None)
+            return next(lapse for lapse in seen if lapse.reason == reason)
+    return next((lapse for lapse in seen if no_session and lapse.reason == Reason.NO_SESSION), None)
 
 
 def _without_session(sources: Iterable[Source], missing: Iterable[Gap]) -> list[Span]:
@@ -126,8 +128,8 @@ def _without_session(sources: Iterable[Source], missing: Iterable[Gap]) -> list[
     unknown = [Span(gap.start, gap.end) for gap in missing if gap.node is not None]
     established = [span for source in sources for span in _sessions(source)]
     # A gap ends when the journals were collected, but a node that does not answer stays unknown.
-    last = {each.run.node: each for each in sources}
-    unknown += (Span(each.covers(each.run.local).end, inf) for each in last.values())
+    last = {source.run.node: source for source in sources}
+    unknown += (Span(source.covers(source.run.local).end, inf) for source in last.values())
     return uncovered(Span(-inf, inf), (*unknown, *established))
 
 

@@ -21,7 +21,7 @@ class _Selector(Object, frozen=True):
 
     def matches(self, labels: Mapping[str, str]) -> bool:
         has_labels = self.match_labels.items() <= labels.items()
-        return has_labels and all(each.matches(labels) for each in self.match_expressions)
+        return has_labels and all(expression.matches(labels) for expression in self.match_expressions)
 
 
 class _Port(Object, frozen=True):
@@ -78,21 +78,21 @@ def isolation(
     `names` are the Pod's named ports. Selectors of Pods or namespaces in a rule admit no such client.
     """
     selecting = [
-        each
-        for each in policies
-        if "Ingress" in each.spec.policy_types and each.spec.pod_selector.matches(labels)
+        policy
+        for policy in policies
+        if "Ingress" in policy.spec.policy_types and policy.spec.pod_selector.matches(labels)
     ]
     rules = [
         rule
-        for each in selecting
-        for rule in each.spec.ingress
-        if not rule.ports or any(one.covers(port, names) for one in rule.ports)
+        for policy in selecting
+        for rule in policy.spec.ingress
+        if not rule.ports or any(allowed.covers(port, names) for allowed in rule.ports)
     ]
     if any(not rule.sources for rule in rules):
         return Isolation()
     blocks = [peer.ip_block for rule in rules for peer in rule.sources if peer.ip_block is not None]
     return Isolation(
-        policies=tuple(sorted(each.metadata.name for each in selecting)),
-        admitted=tuple(dict.fromkeys(each.cidr for each in blocks)),
-        excepted=tuple(dict.fromkeys(cidr for each in blocks for cidr in each.excepted)),
+        policies=tuple(sorted(policy.metadata.name for policy in selecting)),
+        admitted=tuple(dict.fromkeys(block.cidr for block in blocks)),
+        excepted=tuple(dict.fromkeys(cidr for block in blocks for cidr in block.excepted)),
     )

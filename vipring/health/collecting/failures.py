@@ -28,8 +28,8 @@ async def start_failures(
     asked = {
         "Pod": any(_is_slow(pod, now) for pod in speakers),
         "DaemonSet": any(
-            each.status.current_number_scheduled < each.status.desired_number_scheduled
-            for each in daemon_sets
+            daemon_set.status.current_number_scheduled < daemon_set.status.desired_number_scheduled
+            for daemon_set in daemon_sets
         ),
     }
     found: dict[str, str] = {}

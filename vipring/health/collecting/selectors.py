@@ -24,10 +24,12 @@ def meant_workloads(
 ) -> dict[str, MeantWorkload]:
     """Return a workload for each Service without endpoints that has a likely one. `workloads` are listed by kind."""
     empty = {
-        each.service for each in (snapshot.table.unserved if snapshot.table else ()) if not each.endpoints
+        diagnosis.service
+        for diagnosis in (snapshot.table.unserved if snapshot.table else ())
+        if not diagnosis.endpoints
     }
-    services = [each for each in snapshot.services if each.key in empty and each.selector][:MOST]
-    return {each.key: meant for each in services if (meant := _meant(each, workloads)) is not None}
+    services = [service for service in snapshot.services if service.key in empty and service.selector][:MOST]
+    return {service.key: meant for service in services if (meant := _meant(service, workloads)) is not None}
 
 
 def _meant(service: ServiceFacts, workloads: Mapping[str, Sequence[Workload]]) -> MeantWorkload | None:
@@ -35,20 +37,20 @@ def _meant(service: ServiceFacts, workloads: Mapping[str, Sequence[Workload]]) -
     home = service.key.partition("/")[0]
     ranked = []
     for kind, found in workloads.items():
-        for each in found:
-            labels = each.spec.template.metadata.labels
+        for workload in found:
+            labels = workload.spec.template.metadata.labels
             matches = service.selector.items() <= labels.items()
-            is_home = each.metadata.namespace == home
+            is_home = workload.metadata.namespace == home
             likeness = 1.0 if matches else _likeness(service.selector, labels) if is_home else 0.0
             if likeness >= SIMILAR:
                 meant = MeantWorkload(
-                    name=f"{kind} {each.metadata.key}",
+                    name=f"{kind} {workload.metadata.key}",
                     labels={} if matches else _comparable(service.selector, labels),
                     elsewhere=not is_home,
-                    scaled_to_zero=not each.spec.replicas,
+                    scaled_to_zero=not workload.spec.replicas,
                 )
                 ranked.append(((is_home, likeness), meant))
-    return max(ranked, key=lambda each: each[0])[1] if ranked else None
+    return max(ranked, key=lambda candidate: candidate[0])[1] if ranked else None
 
 
 def _likeness(selector: Mapping[str, str], labels: Mapping[str, str]) -> float:

@@ -30,8 +30,10 @@ async def with_targets(
 
     A read that fails or is refused only leaves the target or its policies unknown, and is not reported.
     """
-    failed = {each.service for each in connections if each.outcome != "connected"}
-    services = [each for each in snapshot.services if each.key in failed and each.selector][:MOST_SERVICES]
+    failed = {connection.service for connection in connections if connection.outcome != "connected"}
+    services = [service for service in snapshot.services if service.key in failed and service.selector][
+        :MOST_SERVICES
+    ]
     pods: dict[str, Sequence[ServingPod]] = {}
     policies: dict[str, Sequence[NetworkPolicy]] = {}
 
@@ -48,17 +50,19 @@ async def with_targets(
     async def read_policies(namespace: str) -> None:
         policies[namespace], _ = await client.list(_POLICIES.format(namespace), NetworkPolicy)
 
-    reads = {each.key: partial(read_pods, each) for each in services}
+    reads = {service.key: partial(read_pods, service) for service in services}
     reads |= {namespace: partial(read_policies, namespace) for namespace in map(_namespace, services)}
     await run_reads({**reads})
     targets = {
-        each.key: target_of(each, pods[each.key], policies.get(_namespace(each)))
-        for each in services
-        if pods.get(each.key)
+        service.key: target_of(service, pods[service.key], policies.get(_namespace(service)))
+        for service in services
+        if pods.get(service.key)
     }
     return tuple(
-        each if each.outcome == "connected" else replace(each, target=targets.get(each.service))
-        for each in connections
+        connection
+        if connection.outcome == "connected"
+        else replace(connection, target=targets.get(connection.service))
+        for connection in connections
     )
 
 
@@ -69,13 +73,13 @@ def target_of(
 
     `pods` must not be empty, and `policies` is None if unread.
     """
-    tested = next(each for each in service.ports if each.protocol == "TCP")
+    tested = next(port for port in service.ports if port.protocol == "TCP")
     wanted = tested.target_port or tested.port
-    declared = {each.container_port: each.name for pod in pods for each in pod.tcp_ports}
-    names = {each.name: each.container_port for pod in pods for each in pod.tcp_ports if each.name}
+    declared = {port.container_port: port.name for pod in pods for port in pod.tcp_ports}
+    names = {port.name: port.container_port for pod in pods for port in pod.tcp_ports if port.name}
     port = names.get(wanted, 0) if isinstance(wanted, str) else wanted
     isolations = [isolation(policies or (), pod.metadata.labels, port, names) for pod in pods]
-    closed = next((each for each in isolations if each.policies), Isolation())
+    closed = next((isolation for isolation in isolations if isolation.policies), Isolation())
     return Target(
         pod=pods[0].metadata.name,
         port=port,
@@ -83,7 +87,7 @@ def target_of(
         policies=None if policies is None else closed.policies,
         admitted=closed.admitted,
         excepted=closed.excepted,
-        partly_isolated=len({bool(each.policies) for each in isolations}) > 1,
+        partly_isolated=len({bool(isolation.policies) for isolation in isolations}) > 1,
     )
 
 

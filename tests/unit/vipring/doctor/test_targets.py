@@ -91,11 +91,11 @@ def test_the_policy_that_doctor_advises_opens_the_port():
 )
 def test_a_refused_read_only_leaves_its_part_unknown(tmp_path, refused, expected):
     objects = {PODS: {"items": [POD]}, POLICIES: {"items": policies({})}, refused: 403}
-    tried = [Connection(service="shop/web", outcome=each) for each in ("timeout", "connected")]
+    tried = [Connection(service="shop/web", outcome=outcome) for outcome in ("timeout", "connected")]
 
     async def read(api):
         async with Where(kubeconfig=api.kubeconfig).client() as client:
             return await with_targets(client, Snapshot(services=(service(),)), tried)
 
     with fake_api(tmp_path, objects=objects) as api:
-        assert [each.target for each in anyio.run(read, api)] == [expected, None]
+        assert [connection.target for connection in anyio.run(read, api)] == [expected, None]

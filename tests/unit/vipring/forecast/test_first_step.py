@@ -27,7 +27,7 @@ def with_sites(front, **fields):
 
 
 def counts(found):
-    return {each.node: each.with_vipring or each.today for each in found.deaths}
+    return {death.node: death.with_vipring or death.today for death in found.deaths}
 
 
 def down(found):
@@ -38,11 +38,11 @@ def made(layout):
     """Make the first step, and return it with the forecasts before and after. Without one that helps, return None."""
     before = layout.forecast()
     if not before.steps or before.steps[0].gain <= 0:
-        assert {each.after_step for each in before.deaths} == {None}
+        assert {death.after_step for death in before.deaths} == {None}
         return None
     step = before.steps[0]
     after = layout.after(step).forecast()
-    assert counts(after) == {each.node: each.after_step for each in before.deaths}, (step, layout)
+    assert counts(after) == {death.node: death.after_step for death in before.deaths}, (step, layout)
     assert sum(down(before)) - sum(down(after)) == step.gain, (step, layout)
     assert after.left_out == before.left_out
     return step, before, after
@@ -69,14 +69,14 @@ def test_an_ingress_controller_on_the_only_control_plane_node_gets_replicas_else
     step, before, after = made(with_sites(proxy("n1"), servers=("n1",), metallb=metallb))
     assert (step.workload, step.nodes) == (f"Deployment {PROXY}", ("n2", "n3"))
     assert (down(before), down(after)) == ([13, 4, 4], [4, 4, 4])
-    assert "apiServers" in {each.id for each in before.steps}
+    assert "apiServers" in {step.id for step in before.steps}
 
 
 @RUNNING
 def test_no_replica_is_advised_if_no_other_node_could_announce_it(metallb):
     layout = with_sites(proxy("n1", local=True), excluded=("n2", "n3"), metallb=metallb)
     step, before, after = made(layout)
-    assert [each for each in before.steps if PROXY in each.workload] == []
+    assert [step for step in before.steps if PROXY in step.workload] == []
     assert (step.workload.startswith("Deployment apps/"), down(after)[0]) == (True, 13)
     assert layout.world().told(PROXY) == "untilRepair onlyAnnouncer"
 
@@ -94,7 +94,7 @@ def test_under_policy_local_replicas_go_to_nodes_that_can_announce(metallb, addr
 
 def test_pods_are_not_moved_off_the_only_node_that_can_announce_them():
     found = with_sites(proxy("n1", local=True), servers=("n1",), excluded=("n2", "n3")).forecast()
-    assert [each for each in found.steps if PROXY in each.workload] == []
+    assert [step for step in found.steps if PROXY in step.workload] == []
 
 
 def test_replicas_also_free_an_address_that_an_old_metallb_ties_to_its_pods():
@@ -103,7 +103,7 @@ def test_replicas_also_free_an_address_that_an_old_metallb_ties_to_its_pods():
 
 
 def offers_local(world):
-    return any(each.service for each in forecast(world.snapshot()).steps)
+    return any(step.service for step in forecast(world.snapshot()).steps)
 
 
 NO_RELAY = with_sites(proxy(*ALL), relay=False)
@@ -137,7 +137,7 @@ def test_policy_local_is_not_offered_in_ipvs_mode_or_on_a_guess():
 
 def drawn_app(rng, nodes, tainted):
     tolerant = rng.random() < 0.2
-    allowed = [each for each in nodes if tolerant or each not in tainted]
+    allowed = [node for node in nodes if tolerant or node not in tainted]
     pod = {"tolerations": [TAINT]} if tolerant else {}
     if rng.random() < 0.15:
         pod |= CLAIM
@@ -152,8 +152,8 @@ def drawn_layout(rng):
 
     def some(share):
         """Often the control plane, as kubeadm has it, and otherwise any nodes. The last node is never among them."""
-        chosen = servers if rng.random() < 0.3 else [each for each in nodes if rng.random() < share]
-        return tuple(each for each in chosen if each != nodes[-1])
+        chosen = servers if rng.random() < 0.3 else [node for node in nodes if rng.random() < share]
+        return tuple(node for node in chosen if node != nodes[-1])
 
     tainted = some(0.15)
     apps = {}
@@ -165,7 +165,7 @@ def drawn_layout(rng):
         if number == 0:
             apps[PROXY] = replace(app, labels=proxy().labels)
         else:
-            hosts = tuple(f"{each}.a{number}.test" for each in range(rng.randint(0, 3)))
+            hosts = tuple(f"{host}.a{number}.test" for host in range(rng.randint(0, 3)))
             apps[f"apps/a{number}"] = replace(app, hosts=hosts)
     return Layout(
         apps,
@@ -198,13 +198,13 @@ def test_no_first_step_raises_the_total_or_announces_another_count_than_it_gives
 )
 def test_policy_local_is_not_offered_for_a_shortage_or_if_one_ip_version_is_relayed(relay):
     known = replace(NO_RELAY, metallb="").world().snapshot()
-    assert any(each.service for each in forecast(known).steps)
+    assert any(step.service for step in forecast(known).steps)
     partly = edited(known, {f"speakers * status relay {field}": value for field, value in relay.items()})
-    assert not any(each.service for each in forecast(partly).steps)
+    assert not any(step.service for step in forecast(partly).steps)
 
 
 def test_the_wording_of_a_relays_reason_does_not_count_if_it_names_its_working_versions():
     known = replace(NO_RELAY, metallb="").world().snapshot()
     relay = "speakers * status relay"
     broken = edited(known, {f"{relay} reason": "no rules for IPv4 or IPv6", f"{relay} working_versions": ()})
-    assert any(each.service for each in forecast(broken).steps)
+    assert any(step.service for step in forecast(broken).steps)

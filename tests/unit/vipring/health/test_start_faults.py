@@ -139,5 +139,7 @@ def deployment(key, replicas=1, **labels):
 def test_doctor_tells_a_wrong_selector_from_a_scale_to_zero(deployments, why):
     known = unserved(snapshot(), "noReadyEndpoint", "a/b", endpoints=0)
     inspection = Inspection(meant=meant_workloads(known, {"Deployment": deployments}))
-    (found,) = (each for each in findings(replace(known, inspection=inspection)) if each.id == "NoEndpoints")
+    (found,) = (
+        finding for finding in findings(replace(known, inspection=inspection)) if finding.id == "NoEndpoints"
+    )
     assert (found.severity, found.cause.endswith(why)) == ("note", True)

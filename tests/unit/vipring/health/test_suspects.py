@@ -48,7 +48,7 @@ def with_ranges(*ranges):
 def tried(cluster, failing=ALL, **ending):
     """By default, the address and every NodePort time out for a client on the nodes' segment."""
     (wanted,) = wanted_connections(cluster)
-    others = tuple(replace(each, failures=int(each.node in failing)) for each in wanted.others)
+    others = tuple(replace(trial, failures=int(trial.node in failing)) for trial in wanted.others)
     usual = {"node_outcome": "timeout", "failures": 1, "others": others, "source": CLIENT, "target": PODS}
     return replace(cluster, inspection=Inspection(connections=(replace(wanted, **usual | ending),)))
 
@@ -242,7 +242,9 @@ CASES = {
 
 
 def finding_of(known):
-    (only,) = (each for each in diagnosis(known).findings if each.id in {"ConnectionFailed", "NotChecked"})
+    (only,) = (
+        finding for finding in diagnosis(known).findings if finding.id in {"ConnectionFailed", "NotChecked"}
+    )
     return only
 
 
@@ -270,7 +272,7 @@ def test_the_likeliest_cause_comes_first_and_fits_on_the_screen(name):
     cluster, ending, what, words = CASES[name]
     found = finding_of(tried(cluster, **ending))
     likeliest = found.remedy.partition(" (2) ")[0]
-    assert (found.object, [each for each in words if each not in likeliest]) == (what, [])
+    assert (found.object, [word for word in words if word not in likeliest]) == (what, [])
     assert len(textwrap.wrap(f"{found.cause} {found.remedy}", 120)) <= 15
 
 
@@ -312,8 +314,8 @@ def test_every_suspect_has_a_remedy():
 def test_many_services_behind_one_firewall_share_a_finding():
     cluster = edited(snapshot(3, 12), {"services 5 local": True})
     failed = (
-        replace(each, node_outcome="timeout", source=CLIENT, target=PODS, others=())
-        for each in wanted_connections(cluster)
+        replace(connection, node_outcome="timeout", source=CLIENT, target=PODS, others=())
+        for connection in wanted_connections(cluster)
     )
     (only,) = diagnosis(replace(cluster, inspection=Inspection(connections=tuple(failed)))).findings
     assert (only.nodes, len(only.services)) == (ALL, 12)
@@ -324,7 +326,7 @@ def test_with_the_policy_local_only_nodes_with_pods_are_compared():
     seen = Inspection(endpoint_nodes={LAYER2.services[0].key: ("n2", "n3")})
     for cluster, nodes in ((LOCAL, ["n2"]), (LAYER2, ["n2", "n1"])):
         (wanted,) = wanted_connections(replace(cluster, inspection=seen))
-        assert [each.node for each in wanted.others] == nodes
+        assert [trial.node for trial in wanted.others] == nodes
 
 
 def test_ping_is_mentioned_only_where_all_connect_and_the_annotation_would_help():
