@@ -20,8 +20,7 @@ EVERYTHING = {"spreading": True, "ipvs": True, "client_lists": [7]}
 CHANGES = (
     {"keep_elements": False},
     {"keep_elements": True, **EVERYTHING},
-    {"keep_elements": True, **EVERYTHING, "inherited": True},
-    {"keep_elements": True, "was_spreading": True, "inherited": True, "on_demand": ()},
+    {"keep_elements": True, "on_demand": ()},
     {"keep_elements": False, **EVERYTHING, "list_size": 100},
 )
 """Arguments of `rules.script`. Each script replaces the table of the one before."""
@@ -34,7 +33,6 @@ def scripts() -> Iterator[str]:
             # Tee flushes only the chains that it has found, and here it has found none.
             flush = f"flush table {'ip' if version == 4 else 'ip6'} {rules.TABLE}\n" * change["keep_elements"]
             yield flush + Tee(version, []).rewrite_script(text) if tee else text
-        yield rules.sets_script(version, spreading=True)
 
 
 @pytest.mark.parametrize("suite", SUITES)

@@ -1,9 +1,9 @@
-"""Saves, restores and deletes client lists, the nftables sets that record other nodes' TCP connections.
+"""Saves and restores client lists, the nftables sets that record other nodes' TCP connections.
 
 announcer/relay/ruleset/clientrules.py declares them. Failures raise OSError.
 """
 
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from contextlib import closing, suppress
 from itertools import islice
 from typing import Final
@@ -35,7 +35,7 @@ def save(version: int, sizes: Mapping[str, int]) -> dict[str, dict[bytes, int]]:
         # The dump is not read to its end, so it needs a socket of its own.
         with closing(Netfilter()) as reader:
             first = islice(nftables.lifetimes(reader, version, name), size)
-            saved[name] = {key: min(left, 1000 * clientrules.TIMEOUT_S) for key, left in first if left}
+            saved[name] = {key: left for key, left in first if left}
     return saved
 
 
@@ -46,10 +46,3 @@ def restore(kernel: Netfilter, version: int, saved: Mapping[str, Mapping[bytes, 
         with suppress(OSError):
             while some := dict(islice(rest, max(len(keys) // _PARTS, 1))):
                 kernel.transaction(list(nftables.expiring(version, name, some)))
-
-
-def delete_unused(kernel: Netfilter, version: int, lists: Collection[int]) -> None:
-    """Delete the client lists whose numbers are not in `lists`. No rule or map element may still refer to them."""
-    unused = lists_among(nftables.set_sizes(kernel, version)).keys() - set(map(clientrules.name, lists))
-    if unused:
-        nftables.delete_sets(kernel, version, unused)

@@ -7,10 +7,10 @@ kube-proxy's chains.
 import ctypes
 import os
 import sys
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import lru_cache
-from typing import Final
+from typing import Final, NamedTuple
 
 from announcer.errors import AnnouncerError
 from announcer.memoryfile import memory_file
@@ -40,6 +40,8 @@ _GET_GENERATION: Final = 0xA10
 _GET_OBJECT: Final = 0xA13
 _DELETE_OBJECT: Final = 0xA14
 _COUNTER_OBJECT: Final = 1
+_ANONYMOUS_SET: Final = 1
+_VERDICT_DATA: Final = 0xFFFFFF00
 OWN_TABLE: Final = name(1, TABLE)
 _ELEMENTS_A_MESSAGE: Final = 600
 """The most set elements in one netlink message. Their list has a 16-bit length, and each takes up to 108 bytes."""
@@ -54,6 +56,15 @@ class NoLibraryError(AnnouncerError):
 
 class LibraryCrashedError(OSError):
     """A signal ended the fork that ran libnftables."""
+
+
+class SetInfo(NamedTuple):
+    """How a set or map of the relay's table is declared."""
+
+    size: int
+    """Its capacity, or 0 if it declares none."""
+    has_verdicts: bool
+    """Whether it is a map whose values are verdicts, such as jumps to chains."""
 
 
 def run_script(script: str) -> None:
@@ -128,7 +139,7 @@ def write(
             requests.append(change)
             continue
         if change.flush:
-            requests.append(Request(_DELETE_ELEMENTS, version, OWN_TABLE + name(2, change.name)))
+            requests.append(set_flush(version, change.name))
         requests += _about(
             _DELETE_ELEMENTS, version, change.name, _encoded([(key, b"") for key in change.delete])
         )
@@ -136,7 +147,7 @@ def write(
         requests += _about(_ADD_ELEMENTS, version, change.name, _encoded(change.add, jumps=jumps))
     for set_name, seconds in timeouts.items():
         # Flush the set first, because older kernels do not renew the timeout of an element that is added again.
-        requests.append(Request(_DELETE_ELEMENTS, version, OWN_TABLE + name(2, set_name)))
+        requests.append(set_flush(version, set_name))
         requests += expiring(version, set_name, {PACKET_HOST: round(seconds * 1000)})
     kernel.transaction(requests)
 
@@ -207,22 +218,20 @@ def verdict(code: bytes, chain: str = "") -> bytes:
     return expression("immediate", attribute(1, bytes(4)) + attribute(2 | NESTED, value))
 
 
-def delete_sets(kernel: Netfilter, version: int, names: Collection[str]) -> None:
-    """Delete these sets, and any chain or counter with one of their names."""
-    requests = [
-        chain_deletion(version, chain_name)
-        for chain_name in names
-        if has_chain(kernel, version, TABLE, chain_name)
-    ]
-    requests += (Request(_DELETE_SET, version, OWN_TABLE + name(2, set_name)) for set_name in names)
-    requests += (
-        Request(
-            _DELETE_OBJECT, version, OWN_TABLE + name(2, counter) + attribute(3, _COUNTER_OBJECT.to_bytes(4))
-        )
-        for counter in counters(kernel, version)
-        if counter in names
-    )
-    kernel.transaction(requests)
+def set_flush(version: int, set_name: str) -> Request:
+    """The request that deletes a set's elements."""
+    return Request(_DELETE_ELEMENTS, version, OWN_TABLE + name(2, set_name))
+
+
+def set_deletion(version: int, set_name: str) -> Request:
+    """The request that deletes a set or map."""
+    return Request(_DELETE_SET, version, OWN_TABLE + name(2, set_name))
+
+
+def counter_deletion(version: int, counter: str) -> Request:
+    """The request that deletes a counter."""
+    kind = attribute(3, _COUNTER_OBJECT.to_bytes(4))
+    return Request(_DELETE_OBJECT, version, OWN_TABLE + name(2, counter) + kind)
 
 
 def delete_table(kernel: Netfilter, version: int) -> None:
@@ -264,7 +273,7 @@ def _counter(message: bytes) -> tuple[str, int] | None:
     fields = attributes(message)
     if int.from_bytes(fields[3]) != _COUNTER_OBJECT:
         return None
-    return fields[2].rstrip(b"\0").decode(), int.from_bytes(attributes(fields[4])[2])
+    return _text(fields[2]), int.from_bytes(attributes(fields[4])[2])
 
 
 def has_set(kernel: Netfilter, version: int, set_name: str) -> bool:
@@ -275,17 +284,19 @@ def has_set(kernel: Netfilter, version: int, set_name: str) -> bool:
         return False
 
 
-def set_sizes(kernel: Netfilter, version: int) -> dict[str, int]:
-    """The declared capacity of each set in the relay's table, or 0 for a set that declares none."""
+def sets(kernel: Netfilter, version: int) -> dict[str, SetInfo]:
+    """The sets and maps of the relay's table, by name. The anonymous ones, which are part of a rule, are left out."""
     try:
         found = [attributes(message) for message in kernel.dump(Request(_GET_SET, version, OWN_TABLE))]
     except FileNotFoundError:
         return {}
     return {
-        fields[2].rstrip(b"\0").decode(errors="replace"): int.from_bytes(
-            attributes(fields.get(9, b"")).get(1, b"")
+        _text(fields[2]): SetInfo(
+            size=int.from_bytes(attributes(fields.get(9, b"")).get(1, b"")),
+            has_verdicts=int.from_bytes(fields.get(6, b"")) == _VERDICT_DATA,
         )
         for fields in found
+        if not int.from_bytes(fields.get(3, b"")) & _ANONYMOUS_SET
     }
 
 
@@ -336,6 +347,18 @@ def has_chain(kernel: Netfilter, version: int, table: str, chain: str) -> bool:
         return False
 
 
+def chains(kernel: Netfilter, version: int) -> set[str]:
+    """The names of the chains in the relay's table. It is slow, because the kernel lists the chains of all tables."""
+    messages = kernel.dump(Request(_GET_CHAIN, version, OWN_TABLE))
+    # The search for bytes saves decoding kube-proxy's chains.
+    candidates = (attributes(message) for message in messages if OWN_TABLE in message)
+    return {_text(fields[3]) for fields in candidates if _text(fields[1]) == TABLE}
+
+
 def rules_of(kernel: Netfilter, version: int, table: str, chain: str) -> list[bytes]:
     """The rules of a chain of any table. A missing chain has none."""
     return list(kernel.dump(Request(_GET_RULE, version, name(1, table) + name(2, chain))))
+
+
+def _text(value: bytes) -> str:
+    return value.rstrip(b"\0").decode(errors="replace")

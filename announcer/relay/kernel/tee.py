@@ -57,7 +57,7 @@ class Tee:
     def __init__(self, version: int, found: list[bytes]) -> None:
         self._version = version
         self._with_rules = dict.fromkeys(map(_chain_of, found[1:]))
-        self._chains = {
+        self.chains = {
             chain_name for chain_name in self._with_rules if chain_name.startswith((_PREFIX, _COPY_PREFIX))
         }
         """The names of the per-gateway TEE chains that exist in the kernel."""
@@ -81,7 +81,7 @@ class Tee:
             f"add chain {table} {chain_name}\nflush chain {table} {chain_name}\n" for chain_name in others
         )
         if f"delete table {table}\n" in text:
-            self._chains = set()
+            self.chains = set()
         text = _DUP_BY_MAP.sub(_by_verdict_map, text.replace(f"flush table {table}\n", flush))
         text = _COPY_BY_MAP.sub(rf"\1 vmap @tee_copy_{_COPIED}", text)
         # Replace `dup` for relay probes and their replies without a per-neighbour TEE chain, which might not exist. A
@@ -105,8 +105,8 @@ class Tee:
         version = self._version
         wanted = {_chain(gateway): _tee(gateway) + _DROP for gateway in (*gateways, _LOOPBACK[version])}
         wanted |= {_chain(gateway, _COPY_PREFIX): _tee(gateway) for gateway in gateways}
-        before = self._chains
-        self._chains = set(wanted)
+        before = self.chains
+        self.chains = set(wanted)
         for chain in wanted.keys() - (set() if whole else before):
             yield nftables.new_chain(version, chain)
             yield nftables.chain_flush(version, chain)
@@ -135,7 +135,7 @@ class Tee:
             # Leave out the table's use count, which changes with the number of per-gateway chains.
             *(value for kind, value in attributes(table).items() if kind != _TABLE_USE),
             *(rule for rule in rules if _TARGET not in rule),
-            b"intact" if with_tee == sorted(self._chains) else b"damaged",
+            b"intact" if with_tee == sorted(self.chains) else b"damaged",
         ]
 
 

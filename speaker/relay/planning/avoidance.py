@@ -228,29 +228,29 @@ class Avoidance:
             old = before.get(endpoint)
             _, was_dropped, was_rejected, _ = old or _NEW
             if old is None:
-                entries.append(Avoided(endpoint, True, address))
+                entries.append(Avoided(address, endpoint))
             if dropped != was_dropped:
                 entries.append(Dropped(address, endpoint, dropped))
             if rejected != was_rejected:
-                entries.append(Rejected(endpoint, rejected, address))
+                entries.append(Rejected(address, endpoint, rejected))
             # Delete the conntrack entries of unreplied UDP flows, so that kube-proxy picks an endpoint again. Do so
             # only once packets to the dead endpoint are dropped, or the flows could be bound to it again.
             unreplied_udp = dropped and not was_dropped
             spared = spare_new if old is None else was_dropped and was_rejected
             every_flow = dropped and rejected and not spared
             if unreplied_udp or every_flow or old is None:
-                flows = DeleteFlows(endpoint, every_flow, every_flow, unreplied_udp, address)
+                flows = DeleteFlows(address, endpoint, every_flow, every_flow, unreplied_udp)
                 waiting = self._flows.setdefault(address + endpoint, flows)
                 if waiting is not flows:
                     self._flows[address + endpoint] = flows.merged(waiting)
         for endpoint, (_, was_dropped, was_rejected, _) in before.items():
             if endpoint not in after:
                 self._flows.pop(address + endpoint, None)
-                entries.append(Avoided(endpoint, False, address))
+                entries.append(Avoided(address, endpoint, False))
                 if was_dropped:
                     entries.append(Dropped(address, endpoint, False))
                 if was_rejected:
-                    entries.append(Rejected(endpoint, False, address))
+                    entries.append(Rejected(address, endpoint, False))
 
     def _update_lingering(
         self,

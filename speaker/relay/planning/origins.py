@@ -1,8 +1,8 @@
 """Numbers the nodes, so that a relayed packet can be sent back to the node that first received it. Pure.
 
-A packet is sent back if no node of the relay group knows its connection. That can fail with a speaker older than
-0.3.0, or if only some switch ports filter source addresses. The last node visited then handles the packet itself,
-which resets a connection whose conntrack entry was lost, and may leave a stale connection hanging.
+A packet is sent back if no node of the relay group knows its connection. That can fail if only some switch ports
+filter source addresses. The last node visited then handles the packet itself, which resets a connection whose
+conntrack entry was lost, and may leave a stale connection hanging.
 """
 
 from __future__ import annotations

@@ -113,7 +113,7 @@ class Selection:
                 self._voters = {}
 
     def set_foreign(self, name: str, *, foreign: bool) -> None:
-        """Set whether a member runs MetalLB, or a release that may lack the relay. If so, it is always probed."""
+        """Set whether a member runs MetalLB, which has no relay. If so, it is always probed."""
         if foreign:
             self._foreign.add(name)
         else:

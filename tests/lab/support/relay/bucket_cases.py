@@ -3,40 +3,22 @@
 Run one with `python -m tests.lab.support.relay.bucket_cases NAME`.
 """
 
-import os
 import random
 import re
-import signal
 import socket
 from array import array
-from functools import partial
-from pathlib import Path
-from unittest import mock
 
 from announcer.relay.kernel import nftables
 from announcer.relay.kernel.netlink import Netfilter
 from announcer.relay.messages import BUCKETS, HOP_BITS, MAX_MAPS, BucketMap, SpreadAddress
-from announcer.relay.ruleset import bucketrules, rules, spreadrules
+from announcer.relay.ruleset import bucketrules, rules
 from announcer.relay.ruleset.buckets import BucketMaps
-from speaker.relay.planning.spreading import SpreadPlanner
 from tests.lab.support.relay.relay_cases import Cases
-from tests.lab.support.relay.relay_hosts import (
-    IP,
-    QUIET_S,
-    VERSIONS,
-    VIP,
-    Network,
-    Node,
-    packed,
-    readable,
-    wait,
-)
-from tests.lab.support.relay.spread_cases import Spreading, all_work, local, name, nodes_of
+from tests.lab.support.relay.relay_hosts import VIP, Network, packed, wait
 from tests.property.relay_histories import SEED
 
 CASES = Cases()
 case = CASES.add
-RELEASED = Path(__file__).parents[3] / "released" / "relay-6c15b58c"
 TABLE = f"ip {rules.TABLE}"
 
 
@@ -44,12 +26,6 @@ def random_hops(rng: random.Random, neighbours: int) -> array:
     numbers = [0, *rng.sample(range(1, 2**HOP_BITS), neighbours)]
     hops = [rng.choices(numbers, k=BUCKETS) for _ in bucketrules.HOPS]
     return array("I", (a | b << HOP_BITS | c << 2 * HOP_BITS for a, b, c in zip(*hops, strict=True)))
-
-
-def load_released_rules(node: Node) -> None:
-    """Do what a speaker of 0.3.0 does at its start."""
-    for version in VERSIONS:
-        node.nft((RELEASED / f"ipv{version}-spreading.nft").read_text())
 
 
 @case
@@ -105,80 +81,6 @@ def all_maps_leave_few_elements_for_kube_proxy_to_list():
         sizes = [len(nftables.read(Netfilter(), 4, each).add) for each in names if "map_of" not in each]
     assert MAX_MAPS < sum(sizes) < MAX_MAPS * BUCKETS / 5
     assert max(sizes) <= BUCKETS
-
-
-@case
-def a_rollback_to_unpacked_maps_and_the_next_upgrade_keep_spreading():
-    net = Spreading(4)
-    a, b, c, d = net.nodes
-    net.spread(local({b: 1, c: 1}))
-    opened = net.open(10)
-    net.spread(local({b: 1, c: 1, d: 4}))
-    for node in net.nodes:
-        node.child.stop()
-        load_released_rules(node)
-        opened += net.open(3)
-        assert all_work(opened)
-    for node in net.nodes:
-        assert "elements" in node.nft(f"list map {TABLE} {bucketrules.CODES}")
-        node.start()
-        node.commit()
-        # That release has not renewed the packed maps, so they must not fill the gaps in its own.
-        for each in bucketrules.PACKED_SETS:
-            with node.entered():
-                assert not any(nftables.read(Netfilter(), version, each).add for version in VERSIONS)
-        assert all_work(opened)
-    for node in net.nodes:
-        net.planners[node] = SpreadPlanner(name(node))
-        with mock.patch.object(node, "commit", partial(node.commit, *node.state(None), replace=True)):
-            net.spread(local({b: 1, c: 1, d: 4}), on=[node])
-        assert "elements" not in node.nft(f"list map {TABLE} {bucketrules.UNPACKED}")
-        assert all_work(opened)
-    assert nodes_of(opened) == {b, c, d}
-    assert net.total().unknown == 0
-    load_released_rules(a)
-    a.commit(*a.state(None), replace=True)
-    assert "look_up" not in a.nft("list ruleset")
-
-
-@case
-def an_upgrade_removes_the_packed_maps_if_spreading_ended_after_a_rollback():
-    net = Spreading(2)
-    a, b = net.nodes
-    net.spread(local({b: 1}))
-    a.child.stop()
-    load_released_rules(a)
-    for ip in IP.values():
-        a.nft(f"flush chain {ip} {rules.TABLE} {spreadrules.CHAIN}")
-        a.nft(f"flush chain {ip} {rules.TABLE} {spreadrules.EARLIER_CHAIN}")
-    assert bucketrules.CODES in a.nft("list ruleset")
-    a.start()
-    a.commit()
-    assert "bucket_" not in a.nft("list ruleset")
-    assert "elements" in a.nft(f"list set {TABLE} service_addresses")
-
-
-@case
-def after_a_rollback_connections_wait_for_a_map_that_was_not_unpacked():
-    net = Spreading(3)
-    a, _, c = net.nodes
-    net.spread(local({c: 1}))
-    before = net.connect(4)
-    after = net.connect(4)
-    os.kill(a.child.pid, signal.SIGKILL)
-    a.child.stop()
-    load_released_rules(a)
-    before.client.sendall(b"?")
-    assert not readable([before.client, before.server], QUIET_S)
-    a.start()
-    # Today's rules are loaded, but the speaker has no complete state yet.
-    a.commit()
-    after.client.sendall(b"?")
-    assert not readable([after.client, after.server], QUIET_S)
-    net.planners[a] = SpreadPlanner(name(a))
-    with mock.patch.object(a, "commit", partial(a.commit, *a.state(None), replace=True)):
-        net.spread(local({c: 1}), on=[a])
-    assert before.server.recv(1) == after.server.recv(1) == b"?"
 
 
 if __name__ == "__main__":

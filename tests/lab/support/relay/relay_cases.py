@@ -61,7 +61,7 @@ case = CASES.add
 
 def avoided(*nodes: Node) -> list[Avoided]:
     return [
-        Avoided(packed(node.endpoint[version]), address=packed(VIP[version]))
+        Avoided(packed(VIP[version]), packed(node.endpoint[version]))
         for node in nodes
         for version in VERSIONS
     ]
@@ -652,7 +652,9 @@ def conntrack():
     a.proxy(b)
 
     def delete(node: Node, *, udp: bool) -> FlowsDeleted:
-        a.child.send(*(DeleteFlows(packed(node.endpoint[version]), udp) for version in VERSIONS))
+        a.child.send(
+            *(DeleteFlows(packed(VIP[version]), packed(node.endpoint[version]), udp) for version in VERSIONS)
+        )
         return a.take_event(FlowsDeleted)
 
     # The first request may load a kernel module. If that slowed a count, the next would wait ten times as long.
@@ -670,7 +672,7 @@ def conntrack():
     c.datagrams.recv(1)
     a.proxy(b)
     assert delete(c, udp=False) == (0, 0)
-    a.child.send(DeleteFlows(packed(c.endpoint[4]), unreplied_udp=True))
+    a.child.send(DeleteFlows(packed(VIP[4]), packed(c.endpoint[4]), unreplied_udp=True))
     assert a.take_event(FlowsDeleted) == (0, 1)
     assert delete(c, udp=True) == (0, 2)
     assert [net.send_datagram(flow) for flow in flows] == [b, b]

@@ -1,4 +1,4 @@
-"""Cases of tests/lab/test_relay_rules.py about other programs' rules and earlier releases' tables on a host.
+"""Cases of tests/lab/test_relay_rules.py about other programs' rules on a host.
 
 Each needs namespaces of its own: `python -m tests.lab.support.relay.relay_host_cases NAME`.
 """
@@ -7,17 +7,13 @@ import os
 import re
 import resource
 import signal
-import sys
-from pathlib import Path
 
 from announcer.netlink import attribute
 from announcer.relay import table
 from announcer.relay.kernel import nftables
 from announcer.relay.kernel.netlink import CREATE, Netfilter, Request, name
-from announcer.relay.messages import Available, ClientList, ClientListSize, Reason, Rejected, Restored
+from announcer.relay.messages import Available, Reason, Rejected, Restored
 from announcer.relay.ruleset import rules
-from chaos import released
-from tests import debian
 from tests.lab.support.relay import client_cases
 from tests.lab.support.relay.relay_cases import (
     BOTH,
@@ -30,52 +26,18 @@ from tests.lab.support.relay.relay_cases import (
 from tests.lab.support.relay.relay_hosts import (
     IP,
     PATIENCE_S,
-    SERVICES,
     VERSIONS,
     VIP,
     Network,
     Node,
-    address,
     packed,
     readable,
-    wait,
 )
-from tests.lab.support.relay.spread_cases import CLUSTER, Spreading, all_work, local, nodes_of
+from tests.lab.support.relay.spread_cases import CLUSTER, Spreading, all_work
 from tests.namespaces import as_root
 
 CASES = Cases()
 case = CASES.add
-RELEASED = Path(__file__).parents[3] / "released" / "relay-47aa9022"
-
-
-def load_released_rules(node: Node, *, spreading: bool) -> None:
-    """Do what a speaker of 47aa9022 does at its start. Its rules use maps as sets, which needs Linux 6.5."""
-    for version in VERSIONS:
-        node.nft((RELEASED / f"ipv{version}{'-spreading' * spreading}.nft").read_text())
-
-
-def load_released_table(node: Node, successor: Node, *, spreading: bool) -> None:
-    """Replace the table by one of 47aa9022. With spreading, all buckets lead to the successor."""
-    node.child.stop()
-    node.nft("".join(f"delete table {ip} vipring_relay\n" for ip in IP.values()))
-    load_released_rules(node, spreading=spreading)
-    mac = node.run("ip", "-brief", "link", "show", "eth0").split()[2]
-    for version, ip in IP.items():
-        key = f"eth0 . {VIP[version]}"
-        via = successor.address[version]
-        elements = {
-            "live": "host timeout 110s",
-            "answering": "host timeout 85s",
-            "segments": f"eth0 . {mac} : {node.address[version]}",
-            "next_hops": f"{key} : {via}",
-        }
-        if spreading:
-            buckets = ", ".join(f"0:{bucket:x} : 0:1" for bucket in range(4096, 8192))
-            elements |= {"spread": key, "map_of": f"{key} : jump map_001"}
-            elements |= {"neighbours": f"0:1 : {via}", "buckets": buckets}
-        node.nft(
-            "".join(f"add element {ip} vipring_relay {each} {{ {elements[each]} }}\n" for each in elements)
-        )
 
 
 def loads_at_boot(node: Node) -> bool:
@@ -91,225 +53,9 @@ def sync_and_take_event(node: Node):
     return events[0]
 
 
-UPGRADES = Cases()
-"""These need a kernel that took the rules of 47aa9022."""
-
-
-@UPGRADES.add
-def upgrade_and_rollback_leave_no_gap():
-    net = Network(2)
-    a, b = net.nodes
-    net.group()
-    opened = open_connections(net)
-    net.move(b)
-    load_released_table(b, a, spreading=False)
-
-    def relays() -> bool:
-        return [each.works() for each in opened] == send_proofs(a, b) == BOTH
-
-    for _ in range(2):
-        assert relays()
-        b.start()
-        b.commit()
-        assert "before_dnat" not in b.nft("list ruleset")
-        assert relays(), "before the new speaker has a complete state"
-        b.commit(*b.state(a), replace=True)
-        assert relays()
-        assert loads_at_boot(b)
-        assert not any(isinstance(event, Restored) for event in b.events)
-        b.child.stop()
-        load_released_rules(b, spreading=False)
-    assert relays()
-
-
-@UPGRADES.add
-def upgrade_and_rollback_keep_spreading():
-    net = Spreading(2)
-    a, b = net.nodes
-    load_released_table(a, b, spreading=True)
-    opened = net.open(4)
-    a.start()
-    a.commit()
-    assert nodes_of([*opened, *net.open(4)]) == {b}, "before the new speaker has a complete state"
-    assert all_work(opened)
-    a.commit(*a.state(b), replace=True)
-    assert "map_of" not in a.nft("list ruleset")
-    net.spread(CLUSTER)
-    opened += net.open(20)
-    assert loads_at_boot(a)
-    a.child.stop()
-    load_released_rules(a, spreading=True)
-    assert all_work(opened)
-    assert nodes_of(net.open(20)) == {a, b}
-
-
-# It imports by the names that the releases have.
-_RUN_RELEASE = """
-import sys
-sys.path.insert(0, sys.argv[1])
-from announcer.relay import elements, messages, table
-assert table.__file__.startswith(sys.argv[1])
-for version in (4, 6):
-    events = []
-    own = table.Table(version, events.append)
-    for kind, *fields in eval(sys.argv[2]):
-        known = getattr(messages, kind)
-        if elements.version_of_entry(entry := known(*fields[: len(known._fields)])) == version:
-            own.entries.stage(entry)
-    own.commit(replace=sys.argv[2] != "[]")
-    own.sync(0)
-    assert list(map(type, events)) == [messages.Available], events
-"""
-
-
-def run_release(commit: str, node: Node, *entries) -> None:
-    """Have the code of a release write the tables: its rules, and with entries a complete state."""
-    fields = [(type(each).__name__, *each) for each in entries]
-    node.run(sys.executable, "-c", _RUN_RELEASE, str(released.sources(commit)), repr(fields))
-
-
-_PRINT_SPREADING = """
-import sys
-sys.path.insert(0, sys.argv[1])
-from announcer.relay import table
-from announcer.relay.ruleset import rules
-assert rules.__file__.startswith(sys.argv[1])
-print(rules.script(int(sys.argv[2]), timeouts=table._tcp_timeouts(), tag=0x8123, keep_elements=True, spreading=True))
-"""
-
-
-@UPGRADES.add
-def upgrade_and_rollback_keep_the_packed_maps():
-    """The rules of 0.8.0 shift the priority, so they need the nftables of its image."""
-    net = Spreading(3)
-    a, b, c = net.nodes
-    net.spread(local({b: 1, c: 1}))
-    opened = net.open(10)
-    a.child.stop()
-    for version in VERSIONS:
-        text = a.run(
-            sys.executable, "-c", _PRINT_SPREADING, str(released.sources(released.V0_8_0)), str(version)
-        )
-        assert ">>" in text
-        a.run(str(debian.nft("bookworm")), "-f", "-", text=text)
-    opened += net.open(10)
-    assert all_work(opened)
-    assert unused_chains(a) == []
-    a.start()
-    a.commit()
-    assert ">>" not in a.nft("list ruleset")
-    assert all_work(opened), "before the new speaker has a complete state"
-    assert nodes_of(opened) == nodes_of(net.open(10)) == {b, c}
-    assert net.total().unknown == 0
-
-
-@UPGRADES.add
-def upgrade_and_rollback_while_an_endpoint_is_avoided():
-    avoided_beside(released.LATEST)
-
-
-@UPGRADES.add
-def upgrade_and_rollback_while_an_endpoint_is_avoided_for_all_services():
-    avoided_beside(released.V0_3_0)
-
-
-def avoided_beside(commit: str) -> None:
-    net = Network()
-    a, b, c = net.nodes
-    net.group()
-    net.move(b)
-    opened = open_connections(net)
-    net.move(a)
-    a.proxy(c)
-    a.child.stop()
-    a.nft("".join(f"delete table {ip} vipring_relay\n" for ip in IP.values()))
-
-    def open_more_connections() -> set[Node]:
-        assert all_work(opened)
-        opened.extend(open_connections(net))
-        return nodes_of(opened[-2:])
-
-    for _ in range(2):
-        run_release(commit, a, *a.state(b), *avoided(c))
-        assert open_more_connections() == {b}
-        a.start()
-        a.commit()
-        assert open_more_connections() == {b}, "before the new speaker has a complete state"
-        a.commit(*a.state(b), replace=True)
-        assert open_more_connections() == {c}, "the release's elements are gone"
-        a.commit(*avoided(c))
-        assert open_more_connections() == {b}
-        assert not any(isinstance(event, Restored) for event in a.events)
-        a.child.stop()
-        run_release(commit, a)
-        assert all_work(opened), "before the release has a complete state"
-
-
-@UPGRADES.add
-def a_note_to_a_release_ends_no_handshake():
-    """A release complains of the note's TTL. The Pod gets that error before the client's ACK, unless it is dropped."""
-    net = client_cases.with_lists()
-    a, b = net.nodes
-    a.proxy(a)
-    b.child.stop()
-    b.sysctl("ipv4/icmp_ratelimit", 0)
-    b.sysctl("ipv6/icmp/ratelimit", 0)
-    b.nft("""table inet seen { counter copies { }; counter errors { }
-        chain out { type filter hook postrouting priority 0; meta l4proto tcp counter name copies
-            icmp type time-exceeded counter name errors; icmpv6 type time-exceeded counter name errors; }; }""")
-    a.pod.sysctl("ipv4/tcp_syncookies", 0)
-    opened = []
-    for commit in (released.V0_6_0, released.V0_5_0, released.V0_3_0):
-        run_release(commit, b, *b.state(a))
-        net.client.nft(client_cases.DEAF)
-        clients = [net.dial(version) for version in VERSIONS]
-        wait("the errors", lambda: b.nft("list counter inet seen errors").count("packets 2 "))
-        b.nft("reset counter inet seen errors")
-        net.client.nft("delete table inet deaf")
-        assert a.pod.run("ss", "-Htn", "state", "syn-recv").count("\n") == len(clients)
-        for each in clients:
-            each.close()
-        opened += open_connections(net)
-        wait("the end of the first two", lambda: not a.pod.run("ss", "-Htn", "state", "syn-recv"))
-        b.nft("reset counter inet seen errors")
-    assert all_work(opened)
-    assert "packets 0 " in b.nft("list counter inet seen copies")
-
-
 def unused_chains(node: Node) -> list[str]:
     """nft prints an empty line for a rule that it cannot translate, such as TEE for IPv6."""
     return re.findall(r"chain (\w+) \{\n(?:\s*type .*\n)?\t\}", node.nft("list ruleset"))
-
-
-@UPGRADES.add
-def upgrade_and_rollback_keep_the_listed_clients_and_leave_no_unused_chain():
-    net = client_cases.with_lists()
-    a, b = net.nodes
-    a.proxy(a)
-    for node in net.nodes:
-        node.child.stop()
-        node.nft("".join(f"delete table {ip} vipring_relay\n" for ip in IP.values()))
-    unused = [
-        ClientList(packed(address(version, SERVICES, 2)), client_cases.LIST + 1) for version in VERSIONS
-    ]
-    run_release(released.V0_6_0, a, *a.state(b), *client_cases.LISTS)
-    run_release(released.V0_6_0, b, *b.state(a), *client_cases.LISTS, *unused)
-    opened = open_connections(net)
-    for size, lists in ((100, client_cases.LISTS), (50, client_cases.LISTS), (50, ())):
-        b.start()
-        b.commit()
-        assert client_cases.listed(b) == len(opened), "before the new speaker has a complete state"
-        b.commit(*b.state(a), *lists, ClientListSize(size), replace=True)
-        assert unused_chains(b) == []
-        assert not re.findall(r"expires \d+h", b.nft("list ruleset"))
-        opened += open_connections(net)
-        assert not lists or client_cases.listed(b) == len(opened), "the release's notes count too"
-        b.child.stop()
-        run_release(released.V0_6_0, b, *b.state(a), *lists)
-        assert unused_chains(b) == []
-        net.move(b)
-        assert all_work(opened)
-        net.move(a)
 
 
 @case
@@ -325,7 +71,7 @@ def a_healthy_node_has_few_base_chains():
     assert on_the_way() == healthy
     a.commit(*avoided(b))
     assert on_the_way() == {*healthy, "after_dnat"}
-    a.commit(Rejected(packed(b.endpoint[4]), address=packed(VIP[4])))
+    a.commit(Rejected(packed(VIP[4]), packed(b.endpoint[4])))
     a.child.stop()
     a.start()
     a.commit()
@@ -422,4 +168,4 @@ def errors_name_their_cause():
 
 
 if __name__ == "__main__":
-    Cases(CASES | UPGRADES).main()
+    CASES.main()

@@ -161,7 +161,7 @@ def other_tables_are_untouched():
     a.nft("table inet vipring { chain ping { counter; }; }")
     before = a.nft("list ruleset")
     # A table of another release, with a set of another type.
-    a.nft("table ip vipring_relay { set avoided { type inet_service; }; }")
+    a.nft("table ip vipring_relay { set avoided_pairs { type inet_service; }; }")
     a.commit(*a.state(a), replace=True)
     assert {a.take_event(Available).version for _ in VERSIONS} == set(VERSIONS)
     a.child.stop()

@@ -33,6 +33,7 @@ from tests.lab.support.relay.relay_hosts import (
     ROUTER,
     SEGMENT,
     VERSIONS,
+    VIP,
     Connection,
     Host,
     Network,
@@ -187,7 +188,8 @@ def the_relay_resets_an_idle_client_of_a_load_balancer_and_no_other():
 
 def silence_and_delete_flows(owner: Node, dead: Node) -> None:
     dead.nft(DEAF)
-    owner.child.send(*(DeleteFlows(packed(dead.endpoint[version]), tcp=True) for version in VERSIONS))
+    for version in VERSIONS:
+        owner.child.send(DeleteFlows(packed(VIP[version]), packed(dead.endpoint[version]), tcp=True))
 
 
 @case

@@ -304,7 +304,7 @@ def a_dead_owners_connection_is_reset_if_kube_proxy_picks_its_dead_pod():
     for each in opened:
         each.client.sendall(b"?")
     assert not readable([each.client for each in opened], QUIET_S), "in the grace period they wait"
-    b.commit(*(Rejected(packed(a.endpoint[each]), address=packed(VIP[each])) for each in VERSIONS))
+    b.commit(*(Rejected(packed(VIP[version]), packed(a.endpoint[version])) for version in VERSIONS))
     assert [send_and_check_reset(each) for each in opened] == BOTH
 
 
@@ -322,10 +322,9 @@ def another_services_entries_for_the_same_pod_change_nothing():
         pairs = list(zip(addresses, pods, strict=True))
         a.commit(
             *map(ServiceAddress, addresses),
-            *(Dropped(*pair) for pair in pairs),
-            *(kind(pod, address=vip) for kind in (Avoided, Rejected) for vip, pod in pairs),
+            *(kind(*pair) for kind in (Dropped, Avoided, Rejected) for pair in pairs),
         )
-        a.child.send(*(DeleteFlows(pod, udp=True, tcp=True, address=vip) for vip, pod in pairs))
+        a.child.send(*(DeleteFlows(*pair, udp=True, tcp=True) for pair in pairs))
         return a.take_event(FlowsDeleted)
 
     assert give_up([packed(address(version, SERVICES, 2)) for version in VERSIONS]) == (0, 0)
@@ -438,7 +437,9 @@ def a_client_that_returns_from_the_same_port_reaches_a_living_pod():
         each.client.setsockopt(socket.IPPROTO_TCP, 19, 1)  # TCP_REPAIR, so that it ends in silence
         each.client.close()
     a.proxy(a)
-    a.child.send(*(DeleteFlows(packed(b.endpoint[version]), tcp=True) for version in VERSIONS))
+    a.child.send(
+        *(DeleteFlows(packed(VIP[version]), packed(b.endpoint[version]), tcp=True) for version in VERSIONS)
+    )
     deleted = 0
     while deleted < len(opened):
         deleted += a.take_event(FlowsDeleted).tcp

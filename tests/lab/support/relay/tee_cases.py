@@ -2,7 +2,7 @@
 
 Each case needs namespaces of its own: `python -m tests.lab.support.relay.tee_cases NAME`.
 
-`VIPRING_TEST_TEE=all` runs the other modules' cases with TEE too. The upgrades fail then: their old tables need `dup`.
+`VIPRING_TEST_TEE=all` runs the other modules' cases with TEE too.
 """
 
 import os

@@ -8,8 +8,8 @@ from array import array
 
 import pytest
 
-from announcer.relay.messages import BUCKETS, HOP_BITS, MAX_MAPS, BucketMap
-from announcer.relay.ruleset.buckets import ROLLBACK_MAPS, BucketMaps
+from announcer.relay.messages import BUCKETS, HOP_BITS, BucketMap
+from announcer.relay.ruleset.buckets import BucketMaps
 
 
 def hops_among(neighbours: int) -> list[int]:
@@ -44,11 +44,3 @@ def test_when_a_neighbour_goes_the_others_keep_their_codes():
     deleted, added = write(maps, after)
     assert 0 < len(added) <= moved
     assert len(deleted - added) == 1
-
-
-def test_only_a_few_maps_are_unpacked_for_a_rollback():
-    maps = BucketMaps()
-    for number in range(1, MAX_MAPS // 4):
-        write(maps, [1] * BUCKETS, number)
-    numbers, change = maps.unpacked()
-    assert (len(numbers), len(change.add)) == (ROLLBACK_MAPS, ROLLBACK_MAPS * BUCKETS)

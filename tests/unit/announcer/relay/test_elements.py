@@ -13,11 +13,11 @@ MACS = {1: bytes(range(6))}
 
 def test_a_changed_next_hop_is_deleted_and_added_and_nothing_else_is_written():
     entries = Entries()
-    for entry in (Segment(1, B), Avoided(C), NextHop(1, VIP, B, large=True)):
+    for entry in (Segment(1, B), Avoided(VIP, C), NextHop(1, VIP, B, large=True)):
         entries.stage(entry)
     ((key, _),) = entries.commit()[0].add
     assert entries.commit() == []
-    for entry in (NextHop(1, VIP, C), Avoided(C), Avoided(B), Avoided(B, present=False)):
+    for entry in (NextHop(1, VIP, C), Avoided(VIP, C), Avoided(VIP, B), Avoided(VIP, B, present=False)):
         entries.stage(entry)
     assert entries.commit() == [
         Change("next_hops", False, [key], [(key, C)]),
@@ -27,7 +27,7 @@ def test_a_changed_next_hop_is_deleted_and_added_and_nothing_else_is_written():
 
 def test_staged_entries_wait_for_their_commit_which_may_replace_all_others():
     entries = Entries()
-    entries.stage(Avoided(B))
+    entries.stage(Avoided(VIP, B))
     entries.commit()
     before = entries.whole()
     entries.stage(Dropped(VIP, C))
@@ -49,4 +49,4 @@ def test_only_addresses_of_one_ip_version_are_accepted():
     assert version_of_entry(NextHop(1, VIP, bytes(16))) is None
     assert version_of_entry(Dropped(bytes(16), B)) is None
     with pytest.raises(MessageError):
-        COMMANDS.decode(*COMMANDS.encode([Avoided(b"; flush ruleset")]))
+        COMMANDS.decode(*COMMANDS.encode([Avoided(VIP, b"; flush ruleset")]))

@@ -20,7 +20,7 @@ OTHERS = {
 }
 """The priorities at each hook of the standard tables, and of kube-proxy's chains."""
 REVIEWED_NAMES = """
-    answering avoided buckets dropped expiring forward hash held live neighbours output
+    answering dropped expiring forward hash held live neighbours output
     refused relayed search spread spreading unconfirmed unknown
 """
 """nft 0.9.8 accepts these. It has far more keywords than later versions, such as `tag`."""

@@ -21,6 +21,7 @@ from announcer.relay.messages import (
 )
 from announcer.relay.table import RETRY_S
 
+VIP = bytes([198, 18, 1, 100])
 ENDPOINT = bytes([198, 18, 0, 1])
 
 
@@ -86,15 +87,15 @@ def test_deletions_share_one_pass_that_overtakes_a_count(process):
     process.shell._obey(CountConnections(1))
     process.shell._step()
     events = process.finish(
-        DeleteFlows(ENDPOINT, udp=True, tcp=True), DeleteFlows(ENDPOINT), DeleteFlows(bytes(4))
+        DeleteFlows(VIP, ENDPOINT, udp=True, tcp=True), DeleteFlows(VIP, ENDPOINT), DeleteFlows(VIP, bytes(4))
     )
     assert events == [FlowsDeleted(0, 0), Connections(1, 0)]
-    assert process.deleted == [[DeleteFlows(ENDPOINT, udp=True, tcp=True), DeleteFlows(bytes(4))]]
+    assert process.deleted == [[DeleteFlows(VIP, ENDPOINT, udp=True, tcp=True), DeleteFlows(VIP, bytes(4))]]
 
 
 def test_a_pass_ends_although_further_deletions_keep_arriving(process):
     for number in range(10):
-        process.shell._obey(DeleteFlows(ENDPOINT, address=bytes([198, 18, 1, number])))
+        process.shell._obey(DeleteFlows(bytes([198, 18, 1, number]), ENDPOINT))
         process.shell._step()
         assert len(process.shell._jobs) <= 1
     assert len(process.events) == 5

@@ -14,9 +14,12 @@ from announcer.relay.messages import (
     BucketMap,
     Commit,
     Counters,
+    DeleteClosed,
     DeleteFlows,
     Dropped,
+    InGrace,
     NextHop,
+    ProbeClients,
     ReadCounters,
     Segment,
     ServiceAddress,
@@ -102,16 +105,14 @@ class Kernel:
     def apply(self, command):
         if isinstance(command, DeleteFlows):
             assert not self.staged
-            # The earlier release of tests/lab/differential has no address in either.
-            assert (Avoided, (command.endpoint, *command[4:])) in self.entries
+            assert (Avoided, (command.address, command.endpoint)) in self.entries
             self.deleted_flows.append((ip_address(command.endpoint), command.udp))
-        # By name, because tests/lab/differential also runs this file with a release that lacks it.
-        elif type(command).__name__ == "DeleteClosed":
+        elif isinstance(command, DeleteClosed):
             self.deletions_of_closed += 1
-        elif type(command).__name__ == "ProbeClients":
+        elif isinstance(command, ProbeClients):
             self.client_probes.append(command)
         elif isinstance(command, ReadCounters):
-            self.held += self.clients_send and any(kind.__name__ == "InGrace" for kind, _ in self.entries)
+            self.held += self.clients_send and bool(self.of(InGrace))
         elif isinstance(command, Commit):
             self.commits += 1
             if command.replace:
@@ -139,7 +140,7 @@ class Kernel:
 
     @property
     def avoided(self):
-        return set(map(ip_address, self.keys(Avoided)))
+        return {ip_address(entry.endpoint) for entry in self.of(Avoided)}
 
     @property
     def dropped(self):
@@ -287,8 +288,7 @@ class Cluster:
             for key, each in self.services.items():
                 decider.set_service(each)
                 decider.set_slice(self.slices[key])
-            # The earlier release of tests/lab/differential has no third argument.
-            core.set_segments(machine.segments, self.now, *filter(None, [machine.interfaces]))
+            core.set_segments(machine.segments, self.now, machine.interfaces)
             core.set_speakers(self.nodes, self.now)
             for version in (4, 6):
                 core.set_available(version, True, self.now)

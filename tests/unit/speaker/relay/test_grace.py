@@ -32,7 +32,7 @@ def test_new_flows_are_steered_away_at_once_and_open_ones_end_after_the_grace_pe
     assert (kernel.dropped, kernel.keys(InGrace)) == ({(VIP, pod)}, {VIP.packed})
     assert (kernel.deleted_flows, kernel.of(Rejected)) == ([(pod, False)], [])
     cluster.run(0.2)
-    assert (kernel.of(InGrace), kernel.keys(Rejected)) == ([], {pod.packed})
+    assert (kernel.of(InGrace), kernel.of(Rejected)) == ([], [Rejected(VIP.packed, pod.packed)])
     cluster.run(60)
     assert kernel.deleted_flows == [(pod, False), (pod, True)]
     cluster.set_service("web", VIP, on=cluster.machines.keys() - {victim})

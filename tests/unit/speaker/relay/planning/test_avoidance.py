@@ -95,9 +95,7 @@ def test_flows_are_deleted_once_and_only_while_their_endpoint_is_avoided(before,
     table.take_flows()
     for results in changes:
         table.set(results, a=[LIVE, LOST])
-    assert table.take_flows() == (
-        [] if flags is None else [DeleteFlows(POD.packed, address=VIP.packed, **flags)]
-    )
+    assert table.take_flows() == ([] if flags is None else [DeleteFlows(VIP.packed, POD.packed, **flags)])
 
 
 @pytest.mark.parametrize(
