@@ -8,7 +8,6 @@ import ast
 import random
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
 from itertools import pairwise
 from types import SimpleNamespace
 
@@ -19,7 +18,6 @@ from controller.metrics import Counts, LeaderState
 from controller.metrics import registry as controller_registry
 from controller.reconcile import Reconciler
 from election.model import Reason
-from gossip.counters import Counters
 from reporter.core import ReporterCore
 from reporter.metrics import registry as reporter_registry
 from speaker.bgp.metrics import bfd_metrics, bgp_metrics
@@ -113,7 +111,7 @@ def test_every_kubernetes_event_is_explained_with_its_type() -> None:
 
 
 def test_every_metric_is_explained_with_its_labels() -> None:
-    speaker = speaker_registry(replace(state(), ring_counters=Counters()))
+    speaker = speaker_registry(state())
     controller = add_build_info(controller_registry(lambda: LeaderState(Reconciler()), Counts()))
     controller.register(SecureMetrics(SecureOptions(port=9120)))
     # These three have the suffix of no type, and their label only with a sample.
