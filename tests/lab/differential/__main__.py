@@ -5,7 +5,7 @@ In a schedule no connection may break that its control keeps, and a death must l
 
     python -m tests.lab.differential --count 500
     python -m tests.lab.differential --only schedules --shrink --trace 17
-    python -m tests.lab.differential --release 47aa9022
+    python -m tests.lab.differential --plant no-grace-period
 
 Exits with 1 if a flow fails that has met no stated limit.
 """
@@ -14,26 +14,22 @@ import argparse
 import os
 import subprocess
 import sys
-import tempfile
+from contextlib import nullcontext
 from pathlib import Path
 
-from chaos import released
-from tests.lab.differential.oldlayout import add_todays_names
+from tests.lab.differential.compare import compare
+from tests.lab.differential.planted import FAULTS
 from tests.namespaces import ISOLATED
 
 ROOT = Path(__file__).absolute().parents[3]
 
 
-def in_namespaces(release: str | None) -> int:
-    """Run `compare` where nothing outlives it. With a release, only the tests and the lab are today's."""
-    with tempfile.TemporaryDirectory(prefix="vipring-differential-") as name:
-        directory = Path(name) if release else ROOT
-        for each in released.sources(release).iterdir() if release else ():
-            (directory / each.name).symlink_to(ROOT / each.name if each.name in ("tests", "chaos") else each)
-        words = [sys.executable, "-m", __package__, "--inside", *sys.argv[1:]]
-        environment = os.environ | {"PATH": os.environ["PATH"] + ":/usr/sbin", "PYTHONPATH": str(directory)}
-        environment["PYTHONHASHSEED"] = "0"  # A seed replays only with the same order in all sets.
-        return subprocess.call([*ISOLATED, *words], cwd=directory, env=environment)
+def in_namespaces() -> int:
+    """Run `compare` where nothing outlives it."""
+    words = [sys.executable, "-m", __package__, "--inside", *sys.argv[1:]]
+    environment = os.environ | {"PATH": os.environ["PATH"] + ":/usr/sbin", "PYTHONPATH": str(ROOT)}
+    environment["PYTHONHASHSEED"] = "0"  # A seed replays only with the same order in all sets.
+    return subprocess.call([*ISOLATED, *words], cwd=ROOT, env=environment)
 
 
 def main() -> int:
@@ -50,21 +46,17 @@ def main() -> int:
     parser.add_argument(
         "--trace", action="store_true", help="print each verdict, move and change of the rules"
     )
-    parser.add_argument("--release", metavar="COMMIT", help="play the rules and planner of this commit")
+    parser.add_argument("--plant", choices=FAULTS, help="break the relay in this way, so that flows fail")
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     args = parser.parse_args()
     if not args.inside:
-        return in_namespaces(args.release)
-    if args.release:
-        add_todays_names(ROOT)
-    # Only this process needs the product, which may be an earlier release.
-    from tests.lab.differential.compare import compare
-
+        return in_namespaces()
     seeds = args.seeds or range(args.seed, args.seed + args.count)
     situations, schedules = (
         seeds if args.only in (None, kind) else () for kind in ("situations", "schedules")
     )
-    return compare(situations, schedules, shrink=args.shrink, trace=args.trace)
+    with FAULTS[args.plant] if args.plant else nullcontext():
+        return compare(situations, schedules, shrink=args.shrink, trace=args.trace)
 
 
 if __name__ == "__main__":

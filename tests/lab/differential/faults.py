@@ -3,10 +3,10 @@
 Each connection has a control: one to the same Pod, through the same node's NodePort.
 """
 
-import inspect
 import math
 from typing import NamedTuple
 
+from speaker.boot.proxyloss import ProxyLoss
 from speaker.relay.core import RelayCore
 from tests.lab.differential.flows import EPOCHS, Tcp
 from tests.lab.differential.ring import BACK, DOUBTED, Ring
@@ -63,9 +63,6 @@ class FaultPlay(Speakers):
     """The ring, the claims and the router are models. The relay and the check for kube-proxy's rules are real."""
 
     def __init__(self, site: Site, schedule: Schedule, *, trace: bool = False) -> None:
-        # The situations also run on a release that lacks this module.
-        from speaker.boot.proxyloss import ProxyLoss
-
         super().__init__(site, schedule.setting, trace=trace)
         self.schedule = schedule
         self._ring = Ring(self.setting, self.machines)
@@ -86,9 +83,7 @@ class FaultPlay(Speakers):
         self._next_use: dict[Tcp, float] = {}
 
     def new_core(self, decider) -> RelayCore:
-        # The grace period of 0.5.0 is fixed.
-        has_setting = "grace_s" in inspect.signature(RelayCore).parameters
-        return RelayCore(decider, **{"grace_s": self.schedule.grace_s} if has_setting else {})
+        return RelayCore(decider, grace_s=self.schedule.grace_s)
 
     def run_for_results(self) -> dict[str, list[Connection]]:
         """Play the schedule, and return the connections by what became of them."""

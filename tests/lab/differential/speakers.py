@@ -6,7 +6,7 @@ Each node has a real Decider and RelayCore under a virtual clock, which drive it
 from functools import partial
 from ipaddress import ip_address, ip_interface
 
-from announcer.relay.messages import Applied, Available, Commit, Counters, Reason, Unavailable
+from announcer.relay.messages import Applied, Available, Counters, Reason, Unavailable
 from announcer.relay.segments import LocalSegment
 from cluster.objects import Endpoint, EndpointConditions
 from speaker.decide.views import MAINTENANCE_LABEL
@@ -84,8 +84,7 @@ class Speakers(Cluster):
         )
         self.start(*self.machines)
         for machine in self.running() if self.relay else ():
-            # An earlier release has no such method.
-            for command in getattr(machine.core, "first_commands", lambda: [Commit(0)])():
+            for command in machine.core.first_commands():
                 machine.kernel.apply(command)
         self.run(5)
         self.route()
@@ -153,16 +152,15 @@ class Speakers(Cluster):
             machine.kernel.apply(command)
 
     def _heard(self, machine, event) -> None:
-        """As speaker/relay/announcer.py. Earlier releases lack `proxy_missing` and `receive_counters`."""
+        """As speaker/relay/announcer.py."""
         if not isinstance(event, Applied):
             self.note(f"{machine.name}: {event}")
         if isinstance(event, Available):
-            missing = getattr(event, "proxy_missing", False)
-            machine.core.set_available(event.version, True, self.now, no_kube_proxy=missing)
+            machine.core.set_available(event.version, True, self.now, no_kube_proxy=event.proxy_missing)
         elif isinstance(event, Unavailable):
             missing = event.reason is Reason.NO_KUBE_PROXY
             machine.core.set_available(event.version, False, self.now, no_kube_proxy=missing)
-        elif isinstance(event, Counters) and hasattr(machine.core, "receive_counters"):
+        elif isinstance(event, Counters):
             machine.core.receive_counters(event, self.now)
 
     def _probe(self, sender, probe) -> None:
