@@ -4,8 +4,8 @@ It measures CPU time for traffic, kube-proxy's delay, a speaker at rest, and a v
 
 `python -m bench.relay [--quick] [--only PART] [--proxy-mode MODE] [--json FILE]`, about 8 min, as root. It needs wrk
 and conntrack (`tools/setup-tools.sh bench`), and Kubernetes' programs. kube-proxy 1.34.3 reads the client lists at
-each sync, and 1.35.4 does not. So name the programs of 1.34.3 in $KUBEBUILDER_ASSETS. docs/figures/cost.md has the
-method of the part `traffic`.
+each sync, and 1.35.4 does not. So use 1.34.3, which `make kube-programs` installs with micromamba.
+docs/figures/cost.md has the method of the part `traffic`.
 """
 
 import argparse

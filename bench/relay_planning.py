@@ -1,7 +1,7 @@
-"""The CPU time of the relay's planning after a death, beside that of 0.2.0. It needs no kernel and no quiet machine.
+"""The CPU time of the relay's planning after a death, beside that of the latest release.
 
-`python -m bench.relay_planning [--quick] [--json FILE]`, about 40 s. Both versions run this file, each in a process
-of its own, and take turns. So it uses only names that 0.2.0 has.
+`python -m bench.relay_planning [--quick] [--json FILE]`, about 40 s. It needs no kernel and no quiet machine. Both
+versions run this file, each in a process of its own, and take turns. So it uses only names that the release has.
 """
 
 import argparse
@@ -27,10 +27,9 @@ from gossip.member import MemberState
 from speaker.relay.core import RelayCore
 from vipring.daemon.entry import tune_garbage_collector
 
-RELEASE: Final = "47aa9022"
-"""`released.V0_2_0`. That release runs this file too, and lacks the name."""
-MAX_RATIO: Final = 1.2
-"""That release has no grace period. In a small cluster a death starts one for most addresses, which adds 5 to 15 %."""
+RELEASE_NAME: Final = released.VERSIONS[released.LATEST]
+MAX_RATIO: Final = 1.1
+"""Planning must not get slower. The tenth allows for the noise of the measurement."""
 
 
 class Planning:
@@ -49,9 +48,7 @@ class Planning:
         core.set_members([member(name, MemberState.ALIVE) for name in self._names], self._now)
         for version in (4, 6):
             core.set_available(version, True, self._now)
-        # 0.2.0 has this method under another name.
-        apply_decisions = core.decided if hasattr(core, "decided") else core.apply_decisions
-        apply_decisions(decisions, self._now)
+        core.apply_decisions(decisions, self._now)
         self._run(2)
 
     def time_death(self, run: int) -> float:
@@ -94,7 +91,7 @@ def ratio(addresses: int, nodes: int, replicas: int, runs: int) -> float:
                     env=os.environ | {"PYTHONPATH": str(root), "PYTHONDONTWRITEBYTECODE": "1"},
                 )
             )
-            for root in (Path(__file__).parents[1], released.sources(RELEASE))
+            for root in (Path(__file__).parents[1], released.sources(released.LATEST))
         ]
 
         def time_death(worker: subprocess.Popen, run: int) -> float:
@@ -104,7 +101,7 @@ def ratio(addresses: int, nodes: int, replicas: int, runs: int) -> float:
             return float(answer)
 
         today, then = zip(*([time_death(each, run) for each in workers] for run in range(runs)), strict=True)
-    print(f"{nodes} nodes: {median(today):.0f} ms, and {median(then):.0f} ms in 0.2.0", flush=True)
+    print(f"{nodes} nodes: {median(today):.0f} ms, and {median(then):.0f} ms in {RELEASE_NAME}", flush=True)
     return median(one / other for one, other in zip(today, then, strict=True))
 
 
@@ -112,7 +109,9 @@ def limits(addresses: int, runs: int) -> Iterator[Limit]:
     """Measure each of the CLUSTERS."""
     for nodes, replicas in CLUSTERS:
         found = ratio(addresses, nodes, replicas, runs)
-        yield Limit(f"planning after a death, {nodes} nodes", found, MAX_RATIO, "times that of 0.2.0")
+        yield Limit(
+            f"planning after a death, {nodes} nodes", found, MAX_RATIO, f"times that of {RELEASE_NAME}"
+        )
 
 
 def main(argv: list[str] | None = None) -> int:

@@ -3,6 +3,7 @@
 Both sides share the machine's load, so it need not be quiet.
 """
 
+import shutil
 import statistics
 import subprocess
 import sys
@@ -16,6 +17,23 @@ from bench.relay_verdict import CLUSTERS
 from chaos import released
 
 pytestmark = pytest.mark.timeout(900)
+SLOWDOWN = """
+import time
+
+def _slower(method):
+    def call(*arguments):
+        began = time.process_time()
+        result = method(*arguments)
+        until = began + 1.5 * (time.process_time() - began)
+        while time.process_time() < until:
+            pass
+        return result
+    return call
+
+RelayCore.handle_timer = _slower(RelayCore.handle_timer)
+RelayCore.take_outputs = _slower(RelayCore.take_outputs)
+"""
+"""Appended to speaker/relay/core.py, it makes the core's work take half as long again."""
 
 
 def planning_ratio():
@@ -27,13 +45,19 @@ def planning_ratio():
 
 
 def test_the_relays_planning_after_a_death():
-    """The baseline is 0.2.0, because 0.3.0 is slower."""
     assert planning_ratio() <= relay_planning.MAX_RATIO
 
 
 @pytest.mark.slow(seconds=10)
-def test_that_comparison_sees_the_slowdown_of_a_release(monkeypatch):
-    monkeypatch.setattr(relay_planning, "RELEASE", released.V0_3_0)
+def test_that_comparison_sees_a_planted_slowdown(monkeypatch, tmp_path):
+    for entry in released.sources(released.LATEST).iterdir():
+        if entry.name == "speaker":
+            shutil.copytree(entry, tmp_path / entry.name)
+        else:
+            (tmp_path / entry.name).symlink_to(entry)
+    with (tmp_path / "speaker/relay/core.py").open("a") as core:
+        core.write(SLOWDOWN)
+    monkeypatch.setattr(released, "sources", lambda _commit: tmp_path)
     assert planning_ratio() < 1 / relay_planning.MAX_RATIO
 
 
