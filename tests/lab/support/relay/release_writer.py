@@ -12,13 +12,15 @@ import sys
 from announcer.relay import messages, table
 
 
-def write(commands: dict[int, list[tuple[str, dict]]], nft: str, *, killed: bool) -> None:
+def write(commands: dict[int, list[tuple[str, dict]]], nft: str, *, killed: bool, hide_dup: bool) -> None:
     """`commands` has each IP version's complete state, as names and fields of messages. Without any, there is none.
 
-    The program `nft` loads the rules.
+    The program `nft` loads the rules. With `hide_dup`, the release relays with TEE.
     """
     assert table.__file__.startswith(os.environ["PYTHONPATH"])
     table.nftables.run_script = lambda script: load(nft, script)
+    if hide_dup:
+        table.tee._DUP = "no_such_dup"
     for version, state in commands.items():
         events = []
         writer = table.Table(version, events.append)
@@ -33,6 +35,7 @@ def write(commands: dict[int, list[tuple[str, dict]]], nft: str, *, killed: bool
         (event,) = events
         assert isinstance(event, messages.Available), event
         assert not event.cannot_spread, event
+        assert not hide_dup or event.tee, event
 
 
 def load(nft: str, script: str) -> None:

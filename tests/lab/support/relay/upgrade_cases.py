@@ -3,6 +3,7 @@
 Each needs namespaces of its own: `python -m tests.lab.support.relay.upgrade_cases NAME`.
 """
 
+import os
 import re
 import sys
 from pathlib import Path
@@ -15,7 +16,17 @@ from tests import debian
 from tests.lab.support.relay import client_cases
 from tests.lab.support.relay.relay_cases import BOTH, Cases, avoided, open_connections, send_proofs
 from tests.lab.support.relay.relay_host_cases import loads_at_boot, unused_chains
-from tests.lab.support.relay.relay_hosts import IP, SERVICES, VERSIONS, Network, Node, address, packed, wait
+from tests.lab.support.relay.relay_hosts import (
+    IP,
+    SERVICES,
+    TEE,
+    VERSIONS,
+    Network,
+    Node,
+    address,
+    packed,
+    wait,
+)
 from tests.lab.support.relay.spread_cases import Spreading, all_work, local, nodes_of
 
 CASES = Cases()
@@ -54,7 +65,12 @@ def run_release(commit: str, node: Node, *state, killed: bool = False) -> None:
     for command in state:
         version = command.version if isinstance(command, BucketMap) else version_of_entry(command)
         commands[version].append((type(command).__name__, command._asdict()))
-    arguments = {"commands": commands, "nft": str(debian.nft(NFT_SUITE)), "killed": killed}
+    arguments = {
+        "commands": commands,
+        "nft": str(debian.nft(NFT_SUITE)),
+        "killed": killed,
+        "hide_dup": node.tee,
+    }
     path = f"PYTHONPATH={released.sources(commit)}"
     node.run("env", path, sys.executable, "-S", "-P", str(_WRITER), text=repr(arguments))
 
@@ -155,6 +171,12 @@ def upgrade_and_rollback_keep_spreading():
         assert unused_chains(a) == []
     a.start()
     assert net.total().unknown == 0
+
+
+@case
+def upgrade_and_rollback_keep_spreading_with_tee():
+    os.environ[TEE] = "all"
+    upgrade_and_rollback_keep_spreading()
 
 
 @case
