@@ -293,7 +293,7 @@ def reboot(cluster, *, missing=(4, 6), elsewhere=(4, 6)):
     core = cluster["n1"].core
     for version in missing:
         core.set_available(version, False, cluster.now, no_kube_proxy=True)
-    said = Meta(software="vipring", version="0.1.0", kube_proxy=elsewhere).encode()
+    said = Meta(software="vipring", version="", kube_proxy=elsewhere).encode()
     core.member_changed(view("n2", "", meta=said), cluster.now)
     cluster.run(29)
     return core

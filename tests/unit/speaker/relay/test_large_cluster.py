@@ -32,7 +32,7 @@ BYSTANDER = ORDER[-1]
 
 @pytest.fixture(autouse=True)
 def members_run_vipring(monkeypatch):
-    monkeypatch.setattr(Cluster, "meta", Meta(software="vipring", version="", relays=()).encode())
+    monkeypatch.setattr(Cluster, "meta", Meta(software="vipring", version="").encode())
 
 
 def large(*simulated, address=VIP, lost=None, **service):
