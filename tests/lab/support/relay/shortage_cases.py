@@ -73,7 +73,7 @@ def few_descriptors(free=0):
 def changes(events):
     """The events of IPv4 that concern the table's state."""
     kinds = Available, Unavailable, Restored, ShortageChanged
-    return [each for each in events if isinstance(each, kinds) and each.version == 4]
+    return [event for event in events if isinstance(event, kinds) and event.version == 4]
 
 
 def moved_connections():
@@ -103,10 +103,10 @@ def moved_connections_outlast_each_shortage():
                 process.obey(*LISTS, Commit(1))
                 (began,) = changes(process.run_checks(2))
             assert cause in began.cause, began
-            assert [each.works() for each in opened] == BOTH, cause
+            assert [connection.works() for connection in opened] == BOTH, cause
             assert changes(process.run_checks(2)) == [ShortageChanged(4, "")]
         assert f"jump {clientrules.name(LIST)}" in b.nft("list table ip vipring_relay")
-        assert [each.works() for each in opened] == BOTH, cause
+        assert [connection.works() for connection in opened] == BOTH, cause
 
 
 @case
@@ -136,11 +136,11 @@ def a_lasting_shortage_forks_seldom_and_keeps_timers_and_elements_current():
             b.nft("flush set ip vipring_relay live\nflush set ip6 vipring_relay live")
             assert len(changes(process.run_checks(75))) == 1
             assert fork.call_count <= 15 * len(VERSIONS), "in five minutes"
-        assert [each.works() for each in opened] == BOTH
+        assert [connection.works() for connection in opened] == BOTH
         with few_descriptors():
-            hops = (each._replace(present=False) for each in b.state(a) if isinstance(each, NextHop))
-            process.obey(*hops, *(each._replace(present=False) for each in LISTS), Commit(2))
-    assert [each.works() for each in opened] == NEITHER
+            hops = (entry._replace(present=False) for entry in b.state(a) if isinstance(entry, NextHop))
+            process.obey(*hops, *(entry._replace(present=False) for entry in LISTS), Commit(2))
+    assert [connection.works() for connection in opened] == NEITHER
 
 
 @case
@@ -151,10 +151,10 @@ def a_shortage_at_the_start_leaves_the_previous_rules():
         starting = table.Table(4, events.append)
         with killed_forks():
             starting.sync(0)
-            assert [type(each) for each in events] == [ShortageChanged]
+            assert [type(event) for event in events] == [ShortageChanged]
             starting.sync(table.RETRY_S)
         assert events[-1].reason is Reason.SHORTAGE
-        assert [each.works() for each in opened] == BOTH
+        assert [connection.works() for connection in opened] == BOTH
         starting.sync(2 * table.RETRY_S)
     assert starting.works
 
@@ -184,7 +184,7 @@ def kube_proxy_is_not_missed_for_lack_of_descriptors():
             process = Stepped(*a.state(None))
             assert changes(process.events)[-1].proxy_mode == mode
             with few_descriptors():
-                assert [type(each) for each in changes(process.run_checks(30))] == [ShortageChanged]
+                assert [type(event) for event in changes(process.run_checks(30))] == [ShortageChanged]
         a.ip("link add kube-ipvs0 type bridge" if mode != "ipvs" else "link del kube-ipvs0")
 
 
