@@ -66,8 +66,8 @@ async def last_events(client: ApiClient, namespace: str, kind: str) -> dict[str,
     path = f"/api/v1/namespaces/{namespace}/events"
     events, _ = await client.list(path, StartEvent, field_selector=f"involvedObject.kind={kind}")
     # Times have whole seconds. Among equals a failure counts as the later one, because a lasting one is repeated.
-    ordered = sorted(events, key=lambda each: (each.last_timestamp or "", bool(each.failure)))
-    return {each.involved_object.uid: each for each in ordered}
+    ordered = sorted(events, key=lambda event: (event.last_timestamp or "", bool(event.failure)))
+    return {event.involved_object.uid: event for event in ordered}
 
 
 def of_daemon_set(failure: str, *, namespace: str, name: str) -> StartFault:

@@ -37,7 +37,7 @@ class Remedy(enum.Enum):
     @classmethod
     def of(cls, code: str) -> Self | None:
         """Return the remedy for a reason's code, or None for an unknown one, such as a later release may send."""
-        return next((each for each in cls if each.value == code), None)
+        return next((remedy for remedy in cls if remedy.value == code), None)
 
 
 @dataclass(frozen=True, slots=True)

@@ -50,7 +50,9 @@ class Api:
     async def list(self, path, item, *, label_selector="", field_selector=""):
         self.requests += 1
         kind = field_selector.partition("=")[2]
-        return [each for each in self.events if each.involved_object.kind == kind] if kind else self.pods, ""
+        return [
+            event for event in self.events if event.involved_object.kind == kind
+        ] if kind else self.pods, ""
 
 
 @pytest.mark.parametrize(
@@ -136,9 +138,9 @@ async def test_a_healthy_cluster_of_any_size_costs_one_request():
 
 def take_events_at(unserved, services, fault, *times):
     return [
-        (now, each.metadata.name, one.reason)
+        (now, about.metadata.name, event.reason)
         for now in times
-        for each, one in unserved.take_events(services, fault, now)
+        for about, event in unserved.take_events(services, fault, now)
     ]
 
 

@@ -47,7 +47,7 @@ class Stream(httpx2.AsyncByteStream):
 
 
 def body(*parts, code=200, **headers):
-    parts = (json.dumps(each).encode() if isinstance(each, dict) else each for each in parts)
+    parts = (json.dumps(part).encode() if isinstance(part, dict) else part for part in parts)
     return httpx2.Response(
         code,
         headers={name.replace("_", "-"): value for name, value in headers.items()},
@@ -63,7 +63,7 @@ def listed(*names, more="", version=10):
     return body(
         {
             "metadata": {"resourceVersion": str(version), "continue": more},
-            "items": [service(each, 1) for each in names],
+            "items": [service(name, 1) for name in names],
         }
     )
 
@@ -71,7 +71,7 @@ def listed(*names, more="", version=10):
 @asynccontextmanager
 async def beside(*functions):
     async with anyio.create_task_group() as tasks:
-        for each in functions:
-            tasks.start_soon(each)
+        for function in functions:
+            tasks.start_soon(function)
         yield
         tasks.cancel_scope.cancel()
