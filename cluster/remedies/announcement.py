@@ -210,11 +210,6 @@ class Owner(Remedy):
         "leaseExpired",
         "The speaker has stalled. Reduce the load of {nodes}, and remove any CPU limit from the speakers' DaemonSet.",
     )
-    TOO_OLD = (
-        "ipv6NotAnnounced",
-        "ipv6NotAnnounced",
-        "Upgrade the speaker on {nodes}, whose version cannot announce this address.",
-    )
     NOT_YET = (
         "notYet",
         "notYet",
