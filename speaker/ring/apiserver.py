@@ -9,6 +9,8 @@ from __future__ import annotations
 import math
 from typing import Final
 
+from speaker.ring.holddown import HoldDown
+
 CONFIRM_S: Final = 2.0
 """How long this node's server must have been ready, or not ready, before that moves the address.
 
@@ -32,8 +34,7 @@ class ApiServerYielding:
         self._ready_changed_at = -math.inf
         self._has_taker = False
         self._taker_changed_at = -math.inf
-        self._hold_s = HOLD_S
-        self._ended_at = -math.inf
+        self._hold = HoldDown(first_s=HOLD_S, longest_s=LONGEST_HOLD_S, relapse_s=LONGEST_HOLD_S)
 
     def update(self, now: float, *, ready: bool, has_taker: bool, has_owner: bool) -> None:
         """Update `yields`. Call it after each change of the arguments, and a few times a second after that.
@@ -51,11 +52,10 @@ class ApiServerYielding:
         confirmed = lasted_s >= CONFIRM_S and now - self._taker_changed_at >= SETTLE_S
         if not self.yields:
             if confirmed and has_taker and not ready:
-                relapse = now - self._ended_at < LONGEST_HOLD_S
-                self._hold_s = min(2 * self._hold_s, LONGEST_HOLD_S) if relapse else HOLD_S
+                self._hold.record_fault(now)
                 self.yields = True
             return
         is_needed = confirmed and not has_taker
-        if not has_owner or (ready and (is_needed or lasted_s >= self._hold_s)):
+        if not has_owner or (ready and (is_needed or lasted_s >= self._hold.seconds)):
             self.yields = False
-            self._ended_at = now
+            self._hold.record_end(now)

@@ -13,6 +13,7 @@ from typing import Final
 from zlib import crc32
 
 from gossip.diagnostics import PathQuality
+from speaker.ring.holddown import HoldDown
 from speaker.ring.table import MemberTable
 
 CONFIRM_S: Final = 1.5
@@ -41,10 +42,9 @@ class LossyLink:
         """The hash of a monitored member's name, if this node loses heartbeats to that member and to no other."""
         self._node = node
         self._hash = _name_hash(node)
-        self._hold_s = HOLD_S
+        self._hold = HoldDown(first_s=HOLD_S, longest_s=LONGEST_HOLD_S, relapse_s=HOLD_S)
         self._lossy_at = -math.inf
         self._heavy_at = -math.inf
-        self._ended_at = -math.inf
         self._other_yielded_at = -math.inf
         self._due = math.inf
         self._overloaded = False
@@ -81,12 +81,12 @@ class LossyLink:
             # Only one node may yield at a time. If two have begun at once, the one whose name sorts first continues.
             if (
                 self._overloaded
-                or clean_s >= self._hold_s
+                or clean_s >= self._hold.seconds
                 or any(name < self._node for name in members.lossy)
             ):
                 self.stop(now)
             return
-        self._overloaded &= min(clean_s, now - self._ended_at) < HOLD_S
+        self._overloaded &= clean_s < HOLD_S or self._hold.ended_recently(now)
         if len(impaired) < len(paths) or sum(path is PathQuality.LOSSY for path in paths.values()) < 2:
             return
         # Heavy loss must last for CONFIRM_S. The measurement is noisy, so a brief drop does not restart that wait.
@@ -97,14 +97,13 @@ class LossyLink:
         if now >= self._due and confirmed and not self._overloaded and now - self._other_yielded_at >= TURN_S:
             self._due = now + CONFIRM_S
             if can_move():
-                relapse = now - self._ended_at < HOLD_S
-                self._hold_s = min(2 * self._hold_s, LONGEST_HOLD_S) if relapse else HOLD_S
+                self._hold.record_fault(now)
                 self.yields = True
 
     def stop(self, now: float) -> None:
         """Stop yielding."""
         self.yields = False
-        self._ended_at = now
+        self._hold.record_end(now)
 
     def _name_peer(self, paths: Mapping[str, PathQuality], impaired: list[str]) -> None:
         """Update `lossy_peer`.
