@@ -161,16 +161,12 @@ class SpeakerCollector(Collector):
     def _ring(self) -> Iterator[Metric]:
         state = self._state
         yield GaugeMetricFamily(
-            "vipring_ring_enabled", "1 if this speaker takes part in the ring.", value=int(state.ring_enabled)
+            "vipring_ring_enabled", "1 if this speaker takes part in the ring.", value=int(state.ring.enabled)
         )
         members = GaugeMetricFamily(
             "vipring_members", "Ring members known to this speaker, by state.", labels=["state"]
         )
-        seen = (
-            Counter(view.state for view in state.members().values())
-            if state.members is not None
-            else Counter()
-        )
+        seen = Counter(view.state for view in state.ring.gossip.members().values())
         for kind in MemberState:
             members.add_metric([kind.word], seen[kind])
         yield members
@@ -199,7 +195,7 @@ class SpeakerCollector(Collector):
         yield from self._traffic()
 
     def _traffic(self) -> Iterator[Metric]:
-        counters = self._state.ring_counters
+        counters = self._state.ring.counters
         if counters is None:
             return
         packets = CounterMetricFamily(
@@ -269,7 +265,7 @@ class SpeakerCollector(Collector):
         yield GaugeMetricFamily(
             "vipring_ring_queue_depth",
             "Messages waiting to be gossiped.",
-            value=self._state.ring_queue() if self._state.ring_queue is not None else 0,
+            value=self._state.ring.gossip.queue_depth,
         )
 
 

@@ -36,8 +36,8 @@ from gossip.shell import JoinResult
 from speaker.main import Speaker
 from speaker.options import RingOptions, SpeakerOptions
 from speaker.relay.probing.endpoints import CONTROLLER
-from speaker.ring.shell import meta
-from tests.unit.speaker.builders import pod, service, view
+from speaker.ring.ownmetadata import NOTHING, YieldCause
+from tests.unit.speaker.builders import our_meta, pod, service, view
 from tests.unit.speaker.relay.simulated import endpoint, node_object
 
 OWN = "n0"
@@ -48,8 +48,8 @@ def address_of(node):
     return ip_address("198.18.16.1") + int(node[1:])
 
 
-def member(node, state=MemberState.ALIVE, *, eligible=True):
-    said = meta("0", eligible=eligible, instance=node.encode(), order="current", kube_proxy=[4])
+def member(node, state=MemberState.ALIVE, **fields):
+    said = our_meta(instance=node.encode(), kube_proxy=(4,), **fields)
     return replace(view(node, str(address_of(node)), state, meta=said), since=time.monotonic())
 
 
@@ -161,6 +161,10 @@ class LargeCluster:
         piece = EndpointSlice(metadata, endpoints=list(map(endpoint, nodes)), ports=(EndpointPort(8080),))
         self._give(self._watches._apply_service, Upserted(made, None))
         self._give(self.speaker.state.decider.set_slice, piece)
+
+    def time_out_boot_wait(self):
+        ring = self.speaker.state.ring
+        ring.give_up(YieldCause.WAIT, NOTHING, replace(ring.own, gave_up=True))
 
     def join(self, node):
         self.probes.silent.discard(address_of(node).packed)

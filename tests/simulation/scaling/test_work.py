@@ -18,7 +18,7 @@ from gossip.outputs import MemberUpdated
 from speaker.ringevents import RingEventHandler
 from tests.resources import bgp, config, l2, peer, pool
 from tests.simulation.controller.clock import run_virtually
-from tests.simulation.scaling.large import OWN, member, running
+from tests.simulation.scaling.large import OWN, LargeCluster, member, running
 
 SMALL, LARGE = 100, 600
 """Both are above the size up to which the relay probes all nodes."""
@@ -81,7 +81,7 @@ HISTORY = {
     "restart": (2, lambda cluster: cluster.join(VICTIM)),
     "changed Node": (1, lambda cluster: cluster.set_node(VICTIM, unselected="label")),
     "metadata": (1, lambda cluster: cluster.ring.emit(MemberUpdated(member(VICTIM, eligible=False)))),
-    "own metadata": (1, lambda cluster: cluster.speaker._ring.set_waiting(False, frozenset(), gave_up=True)),
+    "own metadata": (1, LargeCluster.time_out_boot_wait),
     "new Node": (2, lambda cluster: cluster.set_node(NEW)),
     "join": (2, lambda cluster: cluster.join(NEW)),
 }

@@ -1,21 +1,19 @@
 """A BootKeeper among members that exist only on paper."""
 
-import random
 from dataclasses import replace
 
 from gossip.meta import Meta
 from speaker.boot import shell
 from speaker.decide.decider import Decider
-from speaker.options import RingOptions
 from speaker.ring.members import PeerComplaints, SpeakerPods, lost_by
-from speaker.ring.shell import RingKeeper, meta
 from speaker.state import SpeakerState
 from tests.unit.speaker.boot_builders import EVERYWHERE
-from tests.unit.speaker.builders import view
+from tests.unit.speaker.builders import our_meta, view
+from tests.unit.speaker.ring.paper import paper_ring
 
 WEB = ("198.18.1.250", "Cluster", EVERYWHERE)
 LOCAL = ("198.18.1.250", "Local", EVERYWHERE)
-RUNNING = Meta.decode(meta("0", eligible=True))
+RUNNING = Meta.decode(our_meta())
 WAITING = replace(RUNNING, waiting=True)
 GAVE_UP = replace(RUNNING, gave_up=True)
 ALL = None
@@ -53,18 +51,7 @@ class Booted:
         self.lines = []
         self.relay = Relay()
         peers = SpeakerPods(own_address="198.18.0.1")
-        self.ring = RingKeeper(
-            node="n1",
-            version="0",
-            options=RingOptions(bind_address="198.18.0.1", labels="a=b", namespace="x"),
-            peers=peers,
-            rng=random.Random(1),
-            on_event=lambda _: None,
-            on_joined=lambda: None,
-            on_keys=lambda _: None,
-            others=lambda _: True,
-        )
-        self.ring._api_synced = True
+        self.ring = paper_ring()
         self.state = SpeakerState(
             node="n1",
             version="0",
@@ -74,11 +61,10 @@ class Booted:
             relay=self.relay,
             peers=peers,
             complaints=PeerComplaints(),
-            ring_enabled=True,
-            ring_encrypted=False,
+            ring=self.ring,
             joined=True,
         )
-        self.keeper = shell.BootKeeper(self.state, self.ring, self.lines.append, booted=booted)
+        self.keeper = shell.BootKeeper(self.state, self.lines.append, booted=booted)
 
     def run_and_read_withheld(self, after=1.0):
         self.now += after

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from types import SimpleNamespace
 from typing import Any, cast
 
 import pytest
@@ -15,7 +14,6 @@ from cluster.config.reading import Refusal
 from cluster.remedies.advice import Advice
 from cluster.remedies.announcement import Announcement
 from speaker.main import Speaker
-from speaker.ring.shell import RingKeeper
 from tests.remedies import cause_of
 from tests.unit.speaker.builders import VIP, node, service
 from tests.unit.speaker.fakes import Recorder
@@ -98,7 +96,7 @@ def test_an_announcement_is_an_event(speaker: Speaker) -> None:
 
 def test_who_has_no_link_or_no_configuration_owns_no_addresses(speaker: Speaker) -> None:
     told: list[bool] = []
-    speaker._ring = cast("RingKeeper", SimpleNamespace(set_able=lambda able, _: told.append(able)))
+    speaker._ring.set_able = lambda able, _: told.append(able)
     speaker._update_eligibility()
     layer2(speaker.state).facts.interfaces = ("eth0",)
     speaker._update_eligibility()

@@ -41,7 +41,7 @@ class Server:
         self.lines = []
         self.others = dict.fromkeys(["n2", "n3", "n4"], RUNNING)
         self.plain = []
-        self.keeper = ApiYield(SERVICE, self.state, self.ring, self.lines.append)
+        self.keeper = ApiYield(SERVICE, self.state, self.lines.append)
 
     def run_and_read_owner(self, state, seconds, **others):
         """Let time pass with n1's server in this state, and return the address's owner. A member of None is dead."""
@@ -54,7 +54,7 @@ class Server:
         settle(self.decider)
         self.keeper.record_check(ApiServerStatus("https://198.18.0.1:6443", state))
         for _ in range(round(seconds / STEP_S) + 1):
-            self.keeper.update(self.now)
+            self.keeper.update(self.now, tick=True)
             self.decider.set_member("n1", lost_by(self.ring.advertised_meta), "joined")
             settle(self.decider)
             self.now += STEP_S

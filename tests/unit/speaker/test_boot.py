@@ -13,9 +13,9 @@ from speaker.boot.wait import BootWait
 from speaker.boot.withheld import cover, fits, withheld
 from speaker.logevents import Line
 from speaker.ring.members import lost_by
-from speaker.ring.shell import meta
 from speaker.status import BOOT_WAIT_S, KUBE_PROXY, POD_NETWORK, SERVICE_PROXY, WaitStatus
 from tests.unit.speaker.boot_builders import EVERYWHERE, ONLY_HERE, decider, settle
+from tests.unit.speaker.builders import our_meta
 
 OTHERS = frozenset({"n2", "n3"})
 ON_N2, ON_N3 = (EndpointAddress(ip_address(f"198.19.{each}.2").packed, 80) for each in (2, 3))
@@ -232,7 +232,7 @@ def test_a_waiting_node_keeps_only_the_elected_addresses_that_no_other_can_serve
     assert withheld(decider(*shared).election, "n1", OTHERS) is None
     made = decider(*shared, ("198.18.1.40", "Local", ONLY_HERE))
     prefixes = withheld(made.election, "n1", OTHERS)
-    said = lost_by(Meta.decode(meta("0", eligible=True, lost=prefixes, waiting=True)))
+    said = lost_by(Meta.decode(our_meta(lost=tuple(prefixes), waiting=True)))
     made.set_members({"n1": said, "n2": frozenset(), "n3": frozenset()}, "joined")
     settle(made)
     assert made.owned() == [ip_address("198.18.1.40")]

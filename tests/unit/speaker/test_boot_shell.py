@@ -1,5 +1,7 @@
 """BootKeeper: what a booted node tells the ring, given what the other members say."""
 
+from dataclasses import replace
+
 import pytest
 
 from speaker.readiness import first_reason
@@ -26,7 +28,7 @@ def test_with_only_local_services_a_node_takes_nothing_until_its_proxy_answers(c
 
 def test_the_rules_of_kube_proxy_are_proof_enough(cluster_ip):
     booted = Booted(decider(ELSEWHERE), n2=RUNNING)
-    booted.ring.set_kube_proxy(frozenset({4}))
+    booted.ring.advertise(replace(booted.ring.own, kube_proxy=(4,)))
     assert booted.run_and_read_withheld() == NOTHING
     assert cluster_ip.sent == []
 

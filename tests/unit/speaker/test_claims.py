@@ -19,7 +19,6 @@ from gossip.versions import Versions
 from speaker.decide.changes import Decisions, Offer, OwnerChange
 from speaker.layer2.claims import Claims, ClaimView, priority_key
 from speaker.layer2.idle import IdleResponder
-from speaker.ring.shell import meta
 from tests.unit.speaker.builders import our_meta, view
 from tests.unit.speaker.fakes import Told
 
@@ -30,7 +29,7 @@ OURS = MemberView(
     port=7946,
     state=MemberState.ALIVE,
     incarnation=1,
-    meta=meta("0.1.0", eligible=True),
+    meta=our_meta(),
     versions=Versions(1, 5, 2, 0, 0, 0),
     since=0.0,
 )
@@ -114,7 +113,7 @@ def test_members_are_told_once_and_only_ours() -> None:
 
 
 def test_members_that_may_not_own_addresses_are_named_until_they_may_or_are_gone() -> None:
-    unable = meta("0.1.0", eligible=False)
+    unable = our_meta(eligible=False)
     claims, told = made(replace(OURS, name="n4", meta=unable))
     claims.member_changed(replace(OURS, meta=unable))
     claims.member_changed(replace(OURS, meta=unable, state=MemberState.SUSPECT))
@@ -134,7 +133,7 @@ def test_members_that_have_lost_a_segment_are_named_with_it() -> None:
     first, second = IPv4Network("198.18.0.0/16"), IPv4Network("198.19.0.0/16")
     claims, told = made()
     for lost in ((first,), (first, second), ()):
-        claims.member_changed(replace(OURS, meta=meta("0.1.0", eligible=True, lost=lost)))
+        claims.member_changed(replace(OURS, meta=our_meta(lost=tuple(lost))))
     assert told.take() == [
         ("able", {"n2"}, False, "198.18.0.0/16"),
         ("able", {"n2"}, False, "198.18.0.0/16", "198.19.0.0/16"),

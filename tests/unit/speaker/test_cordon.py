@@ -3,7 +3,6 @@
 import itertools
 import time
 from dataclasses import replace
-from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -22,15 +21,13 @@ from speaker.decide.spreading import planned_shares
 from speaker.decide.views import MAINTENANCE_LABEL
 from speaker.options import SpeakerOptions
 from speaker.ring.compatibility import compatibility_mode
-from speaker.ring.shell import meta
-from speaker.ring.table import MemberTable
 from speaker.ringevents import RingEventHandler
 from speaker.status import route_status
 from tests.unit.speaker import builders
 from tests.unit.speaker.bgp.builders import VIP as ROUTED
 from tests.unit.speaker.bgp.builders import decider, labelled, replace_conditions
 from tests.unit.speaker.bgp.stage import ONE, PREFIX, Listener, Stage
-from tests.unit.speaker.builders import CONFIG, VIP, node, piece, service, view
+from tests.unit.speaker.builders import CONFIG, VIP, node, our_meta, piece, service, view
 from tests.unit.speaker.states import state
 
 NODES = ("n1", "n2", "n3")
@@ -117,8 +114,8 @@ def test_a_cordoned_node_gets_no_share_while_another_can(names, sharing):
 # A rolling update
 
 SAYS = {
-    "flag": meta("1", eligible=True, order="current", heeds_cordon=True),
-    "no flag": meta("1", eligible=True, order="current"),
+    "flag": our_meta(heeds_cordon=True),
+    "no flag": our_meta(),
     "MetalLB": b"",
 }
 
@@ -139,9 +136,8 @@ def test_the_cordon_counts_for_all_speakers_of_a_ring_or_for_none(kinds):
 
 def test_a_speaker_follows_the_ring_through_a_rolling_update_and_back():
     own = state()
-    members = MemberTable("n1")
-    ring = SimpleNamespace(table=members, set_order=lambda *_, **__: None)
-    handler = RingEventHandler(SpeakerOptions(node_name="n1", cordon_is_maintenance=True), own, print, ring)
+    members = own.ring.table
+    handler = RingEventHandler(SpeakerOptions(node_name="n1", cordon_is_maintenance=True), own, print)
     own.decider.set_node(cordoned(builders.node("n1")))
     seen = []
     for kind in ("no flag", "flag", "no flag"):

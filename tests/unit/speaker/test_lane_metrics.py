@@ -1,7 +1,5 @@
 """The fast lane's metrics count what its core decided: each verdict, veto and doubt is also one of its outputs."""
 
-from dataclasses import replace
-
 from gossip.fastlane.watch import WireAnswer
 from gossip.outputs import MemberDead, MemberDoubtful, MemberJoined
 from gossip.wire.messages import Suspect
@@ -12,7 +10,9 @@ from tests.unit.speaker.states import samples, state
 
 def shown(made: Bench) -> dict[str, float]:
     """What /metrics says of the lane of this node."""
-    found = samples(replace(state(), ring_counters=made.node.counters))
+    speaker = state()
+    speaker.ring.counters = made.node.counters
+    found = samples(speaker)
     return {
         word: found[f"vipring_ring_{word}_total", ()]
         for word in ("doubts", "vetoes", "verdicts", "false_deaths", "deaths")

@@ -65,12 +65,12 @@ class Owner:
         booted = Booted(self.decider, booted=False)
         self.ring = booted.ring
         self.keeper = LossYield(
-            replace(booted.state, relay=self.relay, responders=[self.link]), self.ring, self.lines.append
+            replace(booted.state, relay=self.relay, responders=[self.link]), self.lines.append
         )
 
     def run_and_see_if_kept(self, quality, seconds=3):
         """Let time pass, and return whether n1 then owns `address`."""
-        self.ring.path_qualities = lambda: dict.fromkeys(["n2", "n3"], quality)
+        self.ring.gossip.path_qualities = lambda: dict.fromkeys(["n2", "n3"], quality)
         members = {"n1": RUNNING, **self.others}
         self.ring.table.replace(
             view(name, f"198.18.0.{name[1]}", meta=said.encode()) for name, said in members.items()
@@ -155,9 +155,9 @@ def test_many_addresses_with_their_only_pods_do_not_prevent_a_yield():
 def test_it_does_not_begin_to_yield_for_an_address_that_stays(pods, yields):
     booted = Booted(decider((str(ALONE), "Cluster", pods)), booted=False)
     lines = []
-    booted.ring.path_qualities = lambda: {"n2": LOSSY, "n3": LOSSY}
+    booted.ring.gossip.path_qualities = lambda: {"n2": LOSSY, "n3": LOSSY}
     booted.ring.table.replace(view(name, "198.18.0.1", meta=naming("n1").encode()) for name in ("n1", "n2"))
-    keeper = LossYield(replace(booted.state, relay=Relay(), responders=[Link()]), booted.ring, lines.append)
+    keeper = LossYield(replace(booted.state, relay=Relay(), responders=[Link()]), lines.append)
     for now in range(4):
         keeper.update(now, tick=True)
     assert bool(lines) is yields

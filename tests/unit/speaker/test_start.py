@@ -7,8 +7,7 @@ import subprocess
 from collections.abc import Iterator, MutableMapping
 from functools import partial
 from pathlib import Path
-from types import SimpleNamespace
-from typing import Any, cast
+from typing import Any
 from unittest.mock import AsyncMock, Mock
 
 import anyio
@@ -22,7 +21,6 @@ from speaker.announcer import Failed
 from speaker.decide.views import EXCLUDE_LABEL
 from speaker.main import Speaker
 from speaker.options import RingOptions, SpeakerOptions
-from speaker.ring.shell import RingKeeper
 from tests.unit.speaker.states import layer2
 
 pytestmark = pytest.mark.system
@@ -118,10 +116,7 @@ async def test_a_speaker_that_lacks_its_configuration_owns_no_addresses(responde
         told.append(able)
         changed.set()
 
-    speaker._ring = cast(
-        "RingKeeper",
-        SimpleNamespace(set_able=set_able, tick=lambda: None),
-    )
+    speaker._ring.set_able = set_able
     layer2(speaker.state).facts.interfaces = ("eth0",)
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(speaker._decide)

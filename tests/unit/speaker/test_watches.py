@@ -160,7 +160,7 @@ def test_trouble_with_the_api_server_is_logged_counted_and_shown() -> None:
 def test_the_ring_hears_of_a_node_that_is_gone() -> None:
     speaker = state()
     gone: list[str] = []
-    speaker.node_gone = gone.append
+    speaker.ring.node_gone = gone.append
     feed = KubernetesWatches(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )

@@ -22,8 +22,7 @@ from speaker.decide.relayreports import (
     name_hash,
 )
 from speaker.decide.views import MAINTENANCE_LABEL
-from speaker.ring.shell import meta
-from tests.unit.speaker.builders import node, piece, service
+from tests.unit.speaker.builders import node, our_meta, piece, service
 
 NODES = ("n1", "n2", "n3", "n4")
 VIP = ip_address("198.18.2.7")
@@ -196,7 +195,7 @@ def test_a_report_fits_the_metadata(failing):
     for now in (0.0, UNPROVEN_S):
         report = reporter.update_report([HopSegment(4, nodes)], reports, now)
     assert report.works(4) == (failing <= MOST_UNPROVEN)
-    said = Meta.decode(meta("0.1.0", eligible=True, relays=report.versions, unproven=report.unproven))
+    said = Meta.decode(our_meta(relays=tuple(report.versions), unproven=tuple(report.unproven)))
     assert (said.eligible, set(said.relays), set(said.unproven)) == (True, *report)
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import random
 from dataclasses import replace
 from pathlib import Path
 
@@ -14,8 +13,7 @@ from gossip.errors import ConfigError
 from gossip.fastconfig import FastLaneConfig
 from speaker.options import RingOptions
 from speaker.ring.config import swim_config
-from speaker.ring.members import SpeakerPods
-from speaker.ring.shell import RingKeeper
+from tests.unit.speaker.ring.paper import paper_ring
 
 EVERY_KEY = {
     "TCPTimeout": "9s",
@@ -139,15 +137,5 @@ def test_a_ring_counts_as_encrypted_when_no_plain_text_passes(
 ) -> None:
     file = tmp_path / "config.json"
     file.write_text(text)
-    keeper = RingKeeper(
-        node="n1",
-        version="0",
-        options=replace(options(file), secret=secret),
-        peers=SpeakerPods(own_address="127.0.0.1"),
-        rng=random.Random(1),
-        on_event=lambda _: None,
-        on_joined=lambda: None,
-        on_keys=lambda _: None,
-        others=lambda: False,
-    )
+    keeper = paper_ring(options=replace(options(file), secret=secret))
     assert keeper.encrypted is encrypted

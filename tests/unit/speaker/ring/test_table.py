@@ -8,7 +8,6 @@ from gossip.member import MemberState
 from gossip.meta import Meta
 from speaker.ring.compatibility import SpeakerIndex, compatibility_mode
 from speaker.ring.members import SpeakerPods
-from speaker.ring.shell import meta
 from speaker.ring.table import MemberTable
 from tests.seed import chosen_seed
 from tests.unit.speaker.builders import our_meta, view
@@ -17,11 +16,11 @@ from tests.unit.speaker.ring.builders import METALLB, OURS, pod
 METAS = (
     b"",
     our_meta(),
-    meta("0", eligible=True, order="current", heeds_cordon=True, gave_up=True),
-    meta("0", eligible=True, lossy=True, lossy_peer=7),
-    meta("0", eligible=False, order="v0.9", waiting=True, label_inherited=True),
-    meta("0", eligible=True, order="v0.9", order_given=True, ignores_label=True),
-    meta("0", eligible=True, order="current", order_given=True, segments=(b"pool",)),
+    our_meta(heeds_cordon=True, gave_up=True),
+    our_meta(lossy=True, lossy_peer=7),
+    our_meta(eligible=False, order="v0.9", waiting=True, label_inherited=True),
+    our_meta(order="v0.9", order_given=True, ignores_label=True),
+    our_meta(order_given=True, segments=(b"pool",)),
 )
 PROGRAMS = (
     *((f"metallb/speaker:{tag}", METALLB) for tag in ("v0.9.3", "v0.10.1", "v0.14.5", "latest", "main")),

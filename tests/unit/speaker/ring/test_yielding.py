@@ -11,13 +11,12 @@ from gossip.meta import Meta
 from speaker.decide.decider import Decider
 from speaker.layer2.blocked import BlockedAddresses
 from speaker.ring.members import lost_by
-from speaker.ring.shell import meta
 from speaker.ring.table import MemberTable
 from speaker.ring.yielding import AGAIN_S, Yielding, pool_hash
 from speaker.status import BlockedStatus
 from tests.resources import RACK, config, l2, pool
 from tests.seed import chosen_seed
-from tests.unit.speaker.builders import VIP, node, piece, service, view
+from tests.unit.speaker.builders import VIP, node, our_meta, piece, service, view
 
 NODES = ("n1", "n2", "n3")
 
@@ -47,7 +46,7 @@ class Ring:
         for _ in range(int(seconds * 4)):
             self.now += 0.25
             metas = {
-                name: Meta.decode(meta("0", eligible=True, lost=each.lost, segments=each.segments))
+                name: Meta.decode(our_meta(lost=tuple(each.lost), segments=each.segments))
                 for name, each in self.nodes.items()
             }
             self.decider.set_members({name: lost_by(each) for name, each in metas.items()}, "joined")

@@ -1,0 +1,54 @@
+"""Moves the addresses off this node that its interfaces cannot serve. speaker/ring/yielding.py decides which."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from typing_extensions import override
+
+from cluster.address import Address
+from speaker.ring.ownmetadata import YieldCause
+from speaker.ring.yielding import Yielding, pool_hash
+from speaker.state import SpeakerState
+from speaker.yielder import Yielder
+
+
+class BlockedYield(Yielder):
+    """Applies the decisions of `Yielding` to the ring's metadata. The main loop drives it."""
+
+    def __init__(self, state: SpeakerState) -> None:
+        self._state = state
+        self._yielding = Yielding()
+        self._blocked_revision = 0
+        self._inputs: object = None
+
+    @override
+    def update(self, now: float, *, tick: bool) -> None:
+        """Give up or take back the blocked addresses. Only the main loop's periodic call (`tick`) does any work."""
+        if not tick:
+            return
+        ring = self._state.ring
+        decider = self._state.decider
+        yielding = self._yielding
+        self._read_blocked()
+        if not self._blocked_revision:
+            return
+        # Who can take an address over depends on the members, and on the election's state after their changes.
+        inputs = (ring.table.revision, decider.batches if yielding.segments else None)
+        if inputs != self._inputs:
+            self._inputs = inputs
+            yielding.set_members(ring.table)
+        yielding.tick(decider.election, now)
+        ring.give_up(YieldCause.BLOCKED, yielding.lost, replace(ring.own, segments=yielding.segments))
+
+    def _read_blocked(self) -> None:
+        reports = [responder.blocked() for responder in self._state.responders]
+        revision = sum(report.revision for report in reports)
+        if revision == self._blocked_revision:
+            return
+        self._blocked_revision = revision
+        blocked: dict[bytes, list[Address]] = {}
+        for address in (address for report in reports for address in report.addresses):
+            if (pool := self._state.decider.pool_of(address)) is not None:
+                blocked.setdefault(pool_hash(pool.name, address.version), []).append(address)
+        self._yielding.set_blocked(blocked)
