@@ -8,9 +8,9 @@ from typing import Annotated, Final
 
 import msgspec
 
+from cluster.times import go_duration
 from gossip.config import SwimConfig
 from gossip.errors import ConfigError
-from speaker.durations import go_duration
 from speaker.options import RingOptions
 
 _MAX_BYTES: Final = 64 * 1024
