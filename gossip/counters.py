@@ -82,8 +82,3 @@ class Counters:
     def packets_out(self) -> int:
         """The total number of sent packets."""
         return sum(kind.packets for kind in self.sent.values())
-
-    @property
-    def bytes_out(self) -> int:
-        """The total size of the sent packets."""
-        return sum(kind.bytes for kind in self.sent.values())

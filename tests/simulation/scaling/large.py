@@ -242,8 +242,7 @@ async def running(nodes):
         options = RingOptions(bind_address=str(own.ip), labels="a=b", namespace="x")
         speaker = Speaker(
             SpeakerOptions(node_name=OWN, ring=options, ready_without_bgp=True),
-            Responder(link=arp[0], pid=0),
-            ndp=Responder(link=ndp[0], pid=0, version=6),
+            [Responder(link=arp[0], pid=0), Responder(link=ndp[0], pid=0, version=6)],
             relay=attach(rules[0], 0),
             rng=random.Random(0),
         )

@@ -114,7 +114,7 @@ async def running(*, ring=RING, config=CONFIG, relay_runs=True, **options):
         lines = stack.enter_context(capture_logs())
         speaker = Speaker(
             SpeakerOptions(node_name=OWN, ring=ring, ready_without_bgp=True, **options),
-            Responder(link=arp.link, pid=0),
+            [Responder(link=arp.link, pid=0)],
             relay=attach(relay.link, 0),
             rng=random.Random(0),
         )

@@ -119,7 +119,7 @@ async def test_a_speaker_with_the_option_checks_its_server_and_tells_the_ring(tm
     options = SpeakerOptions(
         node_name="n1", namespace="default", kubeconfig=str(kubeconfig), ring=ring, api_service="web"
     )
-    speaker = Speaker(options, cast("Responder", Process()))
+    speaker = Speaker(options, [cast("Responder", Process())])
     speaker.state.announcers = ()
     decider = speaker.state.decider
     async with server(500) as (port, _), anyio.create_task_group() as tasks:

@@ -54,7 +54,7 @@ def kubeconfig(tmp_path: Path) -> str:
 async def first_line(options: SpeakerOptions, responder: Responder) -> MutableMapping[str, Any]:
     with capture_logs() as lines:
         async with anyio.create_task_group() as tasks:
-            tasks.start_soon(Speaker(options, responder).run)
+            tasks.start_soon(Speaker(options, [responder]).run)
             with anyio.fail_after(DEADLINE_S):
                 while not lines:  # noqa: ASYNC110  (no event signals a line)
                     await anyio.sleep(0.005)
@@ -85,7 +85,7 @@ async def test_a_ring_without_encryption(
 async def test_a_node_with_the_exclude_label_may_own_addresses_where_the_flag_says_so(
     ignored: bool, responder: Responder
 ) -> None:
-    speaker = Speaker(SpeakerOptions(node_name="n1", ignore_exclude_lb=ignored), responder)
+    speaker = Speaker(SpeakerOptions(node_name="n1", ignore_exclude_lb=ignored), [responder])
     decider = speaker.state.decider
     decider.set_node(Node(metadata=ObjectMeta(name="n1", labels={EXCLUDE_LABEL: ""})))
     decider.set_members(["n1"], "joined")
@@ -99,7 +99,7 @@ async def test_a_node_with_the_exclude_label_may_own_addresses_where_the_flag_sa
 async def test_only_a_speaker_that_is_told_to_stop_while_its_pod_stays_withdraws_its_routes(
     pod_stays: bool, failed: bool, withdraws: bool, responder: Responder
 ) -> None:
-    speaker = Speaker(SpeakerOptions(node_name="n1"), responder)
+    speaker = Speaker(SpeakerOptions(node_name="n1"), [responder])
     speaker._bgp = Mock()
     speaker._watches.own_pod = Mock(stays=AsyncMock(return_value=pod_stays))
     speaker._apply([Failed("the relay process does not answer")] if failed else [])
@@ -108,7 +108,7 @@ async def test_only_a_speaker_that_is_told_to_stop_while_its_pod_stays_withdraws
 
 
 async def test_a_speaker_that_lacks_its_configuration_owns_no_addresses(responder: Responder) -> None:
-    speaker = Speaker(SpeakerOptions(node_name="n1"), responder)
+    speaker = Speaker(SpeakerOptions(node_name="n1"), [responder])
     told: list[bool] = []
     changed = anyio.Event()
 
