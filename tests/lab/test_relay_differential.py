@@ -43,7 +43,7 @@ def test_short_faults_break_no_connection_and_a_death_leaves_none_hanging():
     assert re.search(rf"\d {KEPT}", done.stdout), "no connection was opened"
 
 
-@pytest.mark.slow(seconds=3)
+@pytest.mark.slow(seconds=4)
 @pytest.mark.parametrize("fault", WORSE_SITUATIONS)
 def test_the_situations_find_a_planted_fault(fault):
     lines = WORSE_SITUATIONS[fault]

@@ -36,7 +36,7 @@ RELEASES = [
 ]
 """The releases that have a relay, from the oldest on."""
 NFT_SUITE = "bookworm"
-"""The rules of all releases load with the nftables of this suite. Those up to 0.8.0 do not with later ones."""
+"""The rules of all releases load with the nftables of this suite. Later ones refuse how 0.8.0 spreads."""
 _WRITER = Path(__file__).with_name("release_writer.py")
 
 
