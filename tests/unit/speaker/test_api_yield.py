@@ -14,6 +14,7 @@ from speaker.journal.causes import Causes
 from speaker.ring.apiserver import CONFIRM_S, HOLD_S, LONGEST_HOLD_S, SETTLE_S
 from speaker.ring.members import lost_by
 from speaker.status import ApiServerStatus, vip_status
+from speaker.statuspage import member_status
 from tests.edits import edited
 from tests.unit.speaker.boot_builders import decider, settle
 from tests.unit.speaker.booted import RUNNING, WAITING, Booted
@@ -71,7 +72,7 @@ def test_it_yields_only_this_address_until_its_server_has_been_ready_for_a_while
     assert server.state.api_server.yields
     status = vip_status(ADDRESS, server.decider, [], str, api_yielded=server.ring.api_yielded)
     assert status.excluded["n1"] == "apiServerNotReady"
-    assert server.state._member(view("n1", "", meta=server.ring.advertised_meta.encode())).lost == ()
+    assert member_status(server.state, view("n1", "", meta=server.ring.advertised_meta.encode())).lost == ()
     assert server.run_and_read_owner("ready", HOLD_S - STEP_S) == "n2"
     assert server.run_and_read_owner("ready", 0) == "n1"
     events = [line.event for line in server.lines]

@@ -9,6 +9,7 @@ from announcer.layer2.messages import InterfacesChanged, MemberEvidence
 from announcer.layer2.segment.evidence import Answer
 from announcer.layer2.segment.gatewayloss import GatewayPath
 from announcer.layer2.segment.interfaces import InterfaceView
+from speaker.statuspage import ring_status
 from tests.unit.speaker.builders import our_meta, view
 from tests.unit.speaker.states import layer2, state
 
@@ -26,4 +27,4 @@ def test_only_a_recent_report_about_the_rings_interface_counts(interface, after_
     announcer.heard(InterfacesChanged((RING, OTHER)))
     announcer.heard(MemberEvidence(b"abcd", Answer.SILENT, True, ((interface.index, GatewayPath.LOSSY),)))
     made.last_iteration = time.monotonic() + after_s
-    assert made.ring_status().gateway == shown
+    assert ring_status(made).gateway == shown

@@ -16,6 +16,7 @@ from cluster.config.reading import Refusal, read_config
 from cluster.config.sources import Reading
 from cluster.objects import ConfigMap, Node, NodeCondition, NodeStatus, ObjectMeta, Pod
 from speaker.options import SpeakerOptions
+from speaker.statuspage import api_status, config_status
 from speaker.watches import KubernetesWatches
 from tests import resources
 from tests.unit.speaker.builders import VIP, pod, service
@@ -37,7 +38,7 @@ def test_a_configuration_refused_for_an_address_in_use_is_taken_once_that_is_gon
     )
     before = speaker.decider.config
     feed.take_reading(Reading(read_config(config_map("198.18.9.0/24"))))
-    assert speaker.config_status().stale
+    assert config_status(speaker).stale
     assert f'service "default/web" cannot own "{VIP}"' in (speaker.config_error or "")
     feed.retry_config()
     assert speaker.decider.config is before
@@ -74,7 +75,7 @@ def test_pools_that_the_controller_has_moved_every_service_to_are_taken() -> Non
         decider.set_service(service(name, shown))
         decider.take(3.0)
         feed.retry_config()
-        assert speaker.config_status().stale is stale, shown
+        assert config_status(speaker).stale is stale, shown
     decider.take(4.0)
     assert list(map(str, decider.addresses())) == ["198.18.9.1", "198.18.9.2"]
 
@@ -107,7 +108,7 @@ def test_all_addresses_are_looked_at_again_only_when_the_one_that_is_in_the_way_
         decider.take(2.0 + number)
         feed.retry_config()
     assert len(looks) == 3
-    assert not speaker.config_status().stale
+    assert not config_status(speaker).stale
 
 
 def test_a_later_configuration_takes_the_place_of_a_refused_one() -> None:
@@ -118,7 +119,7 @@ def test_a_later_configuration_takes_the_place_of_a_refused_one() -> None:
     )
     feed.take_reading(Reading(read_config(config_map("198.18.9.0/24"))))
     feed.take_reading(Reading(read_config(config_map("198.18.1.0/24"))))
-    assert not speaker.config_status().stale
+    assert not config_status(speaker).stale
     accepted = speaker.decider.config
     speaker.decider.remove_service("default/web")
     speaker.decider.take(2.0)
@@ -154,7 +155,7 @@ def test_trouble_with_the_api_server_is_logged_counted_and_shown() -> None:
         {"log_level": "warning", "event": "apiTrouble", "kind": "nodes", "error": "refused"},
         {"log_level": "warning", "event": "objectSkipped", "kind": "pods", "error": "unreadable"},
     ]
-    assert (speaker.api_status().error, speaker.update_errors) == ("nodes: refused", 1)
+    assert (api_status(speaker).error, speaker.update_errors) == ("nodes: refused", 1)
 
 
 def test_the_ring_hears_of_a_node_that_is_gone() -> None:
@@ -180,7 +181,7 @@ def test_a_speaker_that_starts_with_the_stored_pools_may_own_and_reports_the_err
     speaker.partial_config = True
     feed.take_reading(Reading(Refusal("overlaps", stored, "resources", stored=True), "resources"))
     assert (speaker.decider.config, speaker.lacks_config()) == (stored, False)
-    assert (speaker.config_status().stale, speaker.config_error) == (True, "overlaps")
+    assert (config_status(speaker).stale, speaker.config_error) == (True, "overlaps")
     feed.take_reading(Reading(Refusal("overlaps", Config(source="resources"), "resources"), "resources"))
     assert speaker.decider.config == stored, "it does not depend on the copy any more"
 

@@ -19,6 +19,7 @@ from election.order import Order
 from speaker.decide.decider import Decider
 from speaker.decide.grace import INFERRED_S
 from speaker.options import SpeakerOptions
+from speaker.statuspage import config_status
 from speaker.watches import KubernetesWatches
 from tests.resources import bgp, l2, peer, pool, sources
 from tests.unit.speaker.builders import VIP, node, piece, service
@@ -142,7 +143,7 @@ def test_a_lost_advertisement_stays_for_the_grace_period_and_a_new_one_counts_at
 def test_a_speaker_that_starts_beside_an_invalid_bgp_object_owns_addresses_and_reports_it(monkeypatch):
     speaker = Speaker(monkeypatch, pool(), l2(), peer("passwordSecret: {name: later}"))
     assert speaker.run_and_read(0) == ON_LAYER2
-    status = speaker.state.config_status()
+    status = config_status(speaker.state)
     assert (speaker.state.lacks_config(), speaker.state.may_own(), status.stale) == (False, True, True)
     assert status.error.startswith("BGPPeer a: spec.passwordSecret")
 
