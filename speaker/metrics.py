@@ -135,12 +135,12 @@ class SpeakerCollector(Collector):
     def _kubernetes(self) -> Iterator[Metric]:
         state = self._state
         yield CounterMetricFamily(
-            "metallb_k8s_client_updates", "Changes of Kubernetes objects processed.", value=state.updates
+            "metallb_k8s_client_updates", "Changes of Kubernetes objects processed.", value=state.api.updates
         )
         yield CounterMetricFamily(
             "metallb_k8s_client_update_errors",
             "Changes of Kubernetes objects that could not be processed.",
-            value=state.update_errors,
+            value=state.api.update_errors,
         )
         yield GaugeMetricFamily(
             "metallb_k8s_client_config_loaded_bool",
@@ -150,12 +150,12 @@ class SpeakerCollector(Collector):
         yield GaugeMetricFamily(
             "metallb_k8s_client_config_stale_bool",
             "1 if the latest configuration was rejected, wholly or in part. An earlier one may still be active.",
-            value=int(state.config_error is not None),
+            value=int(state.config.error is not None),
         )
         yield GaugeMetricFamily(
             "vipring_api_connected",
             "1 while no watch of the API server is failing.",
-            value=int(not state.troubles.errors),
+            value=int(not state.api.troubles.errors),
         )
 
     def _ring(self) -> Iterator[Metric]:

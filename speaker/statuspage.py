@@ -246,13 +246,13 @@ def ring_status(state: SpeakerState, *, brief: bool = False) -> RingStatus:
 def config_status(state: SpeakerState) -> ConfigStatus:
     """The configuration's part of /status."""
     config = state.decider.config
-    refusal = state.gate.refusal
+    refusal = state.config.refusal
     return ConfigStatus(
         loaded=config is not None,
         stale=refusal is not None,
-        error=state.config_error,
-        source=state.config_source,
-        unused=state.config_unused,
+        error=state.config.error,
+        source=state.config.source,
+        unused=state.config.unused,
         bgp_only=refusal is not None and refusal.bgp_only,
         missing=refusal == MISSING,
         pools=tuple(pool.name for pool in config.pools) if config is not None else (),
@@ -261,8 +261,8 @@ def config_status(state: SpeakerState) -> ConfigStatus:
 
 def api_status(state: SpeakerState) -> ApiStatus:
     """The API server's part of /status."""
-    error = next((f"{kind}: {text}" for kind, text in sorted(state.troubles.errors.items())), None)
-    return ApiStatus(connected=error is None and state.api_synced(), error=error)
+    error = next((f"{kind}: {text}" for kind, text in sorted(state.api.troubles.errors.items())), None)
+    return ApiStatus(connected=error is None and state.api.synced, error=error)
 
 
 def member_status(state: SpeakerState, view: MemberView) -> MemberStatus:

@@ -100,7 +100,7 @@ def test_who_has_no_link_or_no_configuration_owns_no_addresses(speaker: Speaker)
     speaker._update_eligibility()
     layer2(speaker.state).facts.interfaces = ("eth0",)
     speaker._update_eligibility()
-    speaker.state.take_config(Refusal("no"))
+    speaker.state.config.take(Refusal("no"))
     speaker._update_eligibility()
     speaker.state.decider.config = None
     speaker._update_eligibility()

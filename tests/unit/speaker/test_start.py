@@ -121,7 +121,7 @@ async def test_a_speaker_that_lacks_its_configuration_owns_no_addresses(responde
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(speaker._decide)
         for found in (Refusal("no"), MISSING):
-            speaker._put(partial(speaker.state.take_config, found))
+            speaker._put(partial(speaker.state.config.take, found))
             with anyio.fail_after(DEADLINE_S):
                 await changed.wait()
             changed = anyio.Event()

@@ -35,7 +35,7 @@ async def test_a_batch_follows_each_change_and_none_comes_without_one(monkeypatc
         assert (await run_and_take_batch())[1].node == "n1"
         layer2(made).announced.remove_address(address)
         assert await run_and_take_batch() == [valid]
-        made.take_config(Refusal("overlap"))
+        made.config.take(Refusal("overlap"))
         batch = await run_and_take_batch()
         assert [status.result for status in batch] == ["Invalid"]
         tasks.cancel_scope.cancel()

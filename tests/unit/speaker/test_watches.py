@@ -39,7 +39,7 @@ def test_a_configuration_refused_for_an_address_in_use_is_taken_once_that_is_gon
     before = speaker.decider.config
     feed.take_reading(Reading(read_config(config_map("198.18.9.0/24"))))
     assert config_status(speaker).stale
-    assert f'service "default/web" cannot own "{VIP}"' in (speaker.config_error or "")
+    assert f'service "default/web" cannot own "{VIP}"' in (speaker.config.error or "")
     feed.retry_config()
     assert speaker.decider.config is before
     speaker.decider.remove_service("default/web")
@@ -49,7 +49,7 @@ def test_a_configuration_refused_for_an_address_in_use_is_taken_once_that_is_gon
     layer2(speaker).announced.remove_address(VIP)
     feed.retry_config()
     assert speaker.decider.config is not before
-    assert speaker.config_error is None
+    assert speaker.config.error is None
 
 
 def test_pools_that_the_controller_has_moved_every_service_to_are_taken() -> None:
@@ -100,7 +100,7 @@ def test_all_addresses_are_looked_at_again_only_when_the_one_that_is_in_the_way_
     )
     feed.take_reading(Reading(read_config(config_map("198.18.9.0/24"))))
     for number, name in enumerate(("web", "api"), start=1):
-        assert f'service "default/{name}" cannot own "{VIP + number - 1}"' in (speaker.config_error or "")
+        assert f'service "default/{name}" cannot own "{VIP + number - 1}"' in (speaker.config.error or "")
         for _ in range(10):
             feed.retry_config()
         assert len(looks) == number
@@ -134,13 +134,13 @@ def test_a_speaker_that_starts_with_a_broken_configuration_lacks_one() -> None:
     feed = KubernetesWatches(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
-    assert not speaker.lacks_config(), "there may be none at all, for nobody"
+    assert not speaker.config.is_lacking(), "there may be none at all, for nobody"
     feed.take_reading(Reading(read_config(config_map("nonsense"))))
-    assert speaker.lacks_config()
+    assert speaker.config.is_lacking()
     feed.take_reading(Reading(read_config(config_map("198.18.1.0/24"))))
-    assert not speaker.lacks_config()
+    assert not speaker.config.is_lacking()
     feed.take_reading(Reading(read_config(config_map("nonsense"))))
-    assert not speaker.lacks_config(), "the last good one stays"
+    assert not speaker.config.is_lacking(), "the last good one stays"
 
 
 def test_trouble_with_the_api_server_is_logged_counted_and_shown() -> None:
@@ -155,7 +155,7 @@ def test_trouble_with_the_api_server_is_logged_counted_and_shown() -> None:
         {"log_level": "warning", "event": "apiTrouble", "kind": "nodes", "error": "refused"},
         {"log_level": "warning", "event": "objectSkipped", "kind": "pods", "error": "unreadable"},
     ]
-    assert (api_status(speaker).error, speaker.update_errors) == ("nodes: refused", 1)
+    assert (api_status(speaker).error, speaker.api.update_errors) == ("nodes: refused", 1)
 
 
 def test_the_ring_hears_of_a_node_that_is_gone() -> None:
@@ -178,10 +178,10 @@ def test_a_speaker_that_starts_with_the_stored_pools_may_own_and_reports_the_err
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
     stored = resources.config(resources.pool(), resources.l2())
-    speaker.partial_config = True
+    speaker.config.partial = True
     feed.take_reading(Reading(Refusal("overlaps", stored, "resources", stored=True), "resources"))
-    assert (speaker.decider.config, speaker.lacks_config()) == (stored, False)
-    assert (config_status(speaker).stale, speaker.config_error) == (True, "overlaps")
+    assert (speaker.decider.config, speaker.config.is_lacking()) == (stored, False)
+    assert (config_status(speaker).stale, speaker.config.error) == (True, "overlaps")
     feed.take_reading(Reading(Refusal("overlaps", Config(source="resources"), "resources"), "resources"))
     assert speaker.decider.config == stored, "it does not depend on the copy any more"
 

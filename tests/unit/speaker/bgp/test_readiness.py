@@ -197,7 +197,9 @@ async def started(monkeypatch):
     made = decider(peer(RACK))
     made.set_members(["n1"], "memberDead")
     made.take(1.0)
-    state = SimpleNamespace(decider=made, config_error=None, why_not_ready=lambda: None, peers=pods)
+    state = SimpleNamespace(
+        decider=made, config=SimpleNamespace(error=None), why_not_ready=lambda: None, peers=pods
+    )
     router = SimpleNamespace(
         config=PEER,
         state=State.ACTIVE,

@@ -1,5 +1,6 @@
 """Selectors, preferences and interfaces of advertisements, as a speaker follows them."""
 
+import dataclasses
 import random
 
 import pytest
@@ -204,9 +205,8 @@ def test_status_objects():
 
 
 def test_a_speaker_that_starts_beside_a_faulty_object_is_not_ready_and_owns_only_as_the_last_one():
-    speaker = state()
     decider = decided(l2())
-    speaker.decider = decider
+    speaker = dataclasses.replace(state(), decider=decider)
     decider.config = None
     speaker.joined = True
     feed = KubernetesWatches(
@@ -217,10 +217,12 @@ def test_a_speaker_that_starts_beside_a_faulty_object_is_not_ready_and_owns_only
     for members, owns in ((["n2"], False), ([], True), (["n1", "n2"], True), (["n1"], True)):
         decider.set_members(members, "joined")
         decider.take(1.0)
-        active = speaker.fallback_active
-        assert (speaker.may_own(), speaker.fallback_active) == (active, active), "asking changes nothing"
-        speaker.update_fallback()
-        assert (speaker.may_own(), speaker.lacks_config()) == (owns, True)
+        active = speaker.config._fallback_active
+        assert (speaker.may_own(), speaker.config._fallback_active) == (active, active), (
+            "asking changes nothing"
+        )
+        speaker.config.update_fallback()
+        assert (speaker.may_own(), speaker.config.is_lacking()) == (owns, True)
     assert decider.table == {VIP}
     feed.take_reading(sources(pool(), l2()).update_reading())
-    assert not speaker.lacks_config()
+    assert not speaker.config.is_lacking()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import random
 from types import SimpleNamespace
 
@@ -41,8 +42,7 @@ class Speaker:
     def __init__(self, monkeypatch, *objects, shown=None, own=()):
         self.now = 0.0
         monkeypatch.setattr("speaker.watches.time", SimpleNamespace(monotonic=lambda: self.now))
-        self.state = state()
-        self.state.decider = Decider(node="n1", order=Order.CURRENT)
+        self.state = dataclasses.replace(state(), decider=Decider(node="n1", order=Order.CURRENT))
         self.decider = self.state.decider
         options = SpeakerOptions(node_name="n1")
         self.feed = KubernetesWatches(
@@ -92,7 +92,7 @@ def test_an_address_without_a_pool_is_announced_until_the_controller_takes_it(mo
         assert speaker.run_and_read(10 * GRACE_S) == ON_LAYER2
     assert "waitingForPool" in [line["event"] for line in lines]
     assert "grace period of 10 s" in speaker.decider.diagnose("default/web").notes[0]
-    assert (speaker.state.config_error, speaker.state.update_errors) == (None, 0)
+    assert (speaker.state.config.error, speaker.state.api.update_errors) == (None, 0)
     speaker.show(service("web"))
     assert speaker.run_and_read(0) == set()
     assert speaker.decider.pool_of(VIP) is None
@@ -144,7 +144,7 @@ def test_a_speaker_that_starts_beside_an_invalid_bgp_object_owns_addresses_and_r
     speaker = Speaker(monkeypatch, pool(), l2(), peer("passwordSecret: {name: later}"))
     assert speaker.run_and_read(0) == ON_LAYER2
     status = config_status(speaker.state)
-    assert (speaker.state.lacks_config(), speaker.state.may_own(), status.stale) == (False, True, True)
+    assert (speaker.state.config.is_lacking(), speaker.state.may_own(), status.stale) == (False, True, True)
     assert status.error.startswith("BGPPeer a: spec.passwordSecret")
 
 
