@@ -24,8 +24,8 @@ def placement_note(decider: DecisionState, key: str, address: Address, subnets: 
     def note(text: str, remedy: Remedy) -> str:
         return advice_about(decider, remedy, key, address).after(f"{address} {text}")
 
-    own = [each for each in subnets if each.version == address.version and each.num_addresses > 1]
-    subnet = next((each for each in own if address in each), None)
+    own = [network for network in subnets if network.version == address.version and network.num_addresses > 1]
+    subnet = next((network for network in own if address in network), None)
     if address in decider.election.homes and len(decider.node_names()) > 1:
         return note(f"is the own address of node {decider.node}", Announcement.NODE_ADDRESS)
     if not decider.is_elected(address):

@@ -89,7 +89,9 @@ class Cluster(Trial):
         )
 
     def ever_announced(self):
-        return any(frame.sender_ip == each.packed for _, _, frame in self.frames for each in self.addresses)
+        return any(
+            frame.sender_ip == address.packed for _, _, frame in self.frames for address in self.addresses
+        )
 
     def run_and_capture_requests(self, seconds):
         """Run, and return the nodes' requests for the Services' addresses."""

@@ -32,7 +32,7 @@ class Api:
     async def list_page(self, path, _item, *, field_selector):
         self.lists += 1
         assert path == "/api/v1/namespaces/lb/pods"
-        found = [each for each in self.pods if field_selector == f"metadata.name={each.metadata.name}"]
+        found = [listed for listed in self.pods if field_selector == f"metadata.name={listed.metadata.name}"]
         return SimpleNamespace(items=found)
 
 
@@ -48,8 +48,8 @@ class Hanging:
 
 def watched(*pods):
     own = OwnPod("n1")
-    for each in pods:
-        own.set_pod(each)
+    for listed in pods:
+        own.set_pod(listed)
     return own
 
 

@@ -27,7 +27,9 @@ def connected():
 
 
 def fault_of(session):
-    return [each.fault for each in session.take_outputs() if isinstance(each, Changed) and each.reason][-1]
+    return [
+        output.fault for output in session.take_outputs() if isinstance(output, Changed) and output.reason
+    ][-1]
 
 
 @pytest.mark.parametrize(

@@ -38,9 +38,9 @@ class Cluster:
     def _speaker(self, name, services):
         decider = Decider(node=name, order=Order.CURRENT)
         decider.set_config(self.config)
-        decider.peer_objects = [ObjectReference("BGPPeer", each.name, "lb") for each in self.config.peers]
-        for each in self.nodes:
-            decider.set_node(node(each))
+        decider.peer_objects = [ObjectReference("BGPPeer", router.name, "lb") for router in self.config.peers]
+        for name in self.nodes:
+            decider.set_node(node(name))
         decider.set_members(self.nodes, "joined")
         for number in range(services):
             decider.set_service(service(f"s{number}", f"198.18.16.{number}"))
@@ -54,7 +54,7 @@ class Cluster:
     def look(self, *times):
         for now in times:
             for name, speaker in self.speakers.items():
-                speaker.tick([self._session(name, each) for each in self.config.peers], now)
+                speaker.tick([self._session(name, router) for router in self.config.peers], now)
 
     def _session(self, name, config):
         up_s = self.up_s.get((name, config.name))
@@ -79,7 +79,7 @@ def test_a_session_that_stays_down_is_reported_with_its_remedy_and_its_return_is
         ),
     ]
     assert all(
-        'Set spec.myASN (now 64512) of the BGPPeer "first"' in each[3] for each in made.recorder.events
+        'Set spec.myASN (now 64512) of the BGPPeer "first"' in event[3] for event in made.recorder.events
     )
     made.recorder.events.clear()
     made.up_s["n1", "first"] = RECOVERED_S
@@ -124,7 +124,9 @@ def test_a_node_without_sessions_speaks_only_for_itself():
     made.look(0, DOWN_S, 99)
     messages = [message for about, *_, message in made.recorder.events if about.startswith("Service")]
     assert 0 < len(messages) < 12
-    assert all(each.startswith('node "n1" has no BGP session') and "nobody" not in each for each in messages)
+    assert all(
+        message.startswith('node "n1" has no BGP session') and "nobody" not in message for message in messages
+    )
 
 
 def test_the_events_grow_with_the_sum_of_sessions_and_services():
@@ -153,4 +155,4 @@ def test_an_edit_that_reveals_the_next_mistake_gets_new_events():
     made.look(40, 40 + DOWN_S - 1)
     assert made.recorder.events == []
     made.look(40 + DOWN_S)
-    assert ["Set spec.peerASN (now 64500)" in each[3] for each in made.recorder.events] == [True] * 3
+    assert ["Set spec.peerASN (now 64500)" in event[3] for event in made.recorder.events] == [True] * 3
