@@ -116,19 +116,12 @@ def test_on_without_resets_it_changes_no_other_object(helm, default):
     assert sorted(each["kind"] for each in added) == sorted(each["kind"] for each in PLAIN.values())
 
 
-@pytest.mark.parametrize(
-    "release",
-    [
-        BEFORE,
-        released.V0_4_0,
-        released.V0_5_0,
-        released.V0_6_0,
-        released.V0_7_0,
-        released.V0_8_0,
-        released.V0_9_0,
-        released.LATEST,
-    ],
-)
+WITH_A_CHART = [
+    commit for commit in released.VERSIONS if commit not in (released.V0_1_0_FIRST_BUILD, released.V0_1_0)
+]
+
+
+@pytest.mark.parametrize("release", WITH_A_CHART)
 @pytest.mark.parametrize("values", [{}, on(), on(resetConnections=False)], ids=["off", "on", "no resets"])
 def test_the_defaults_of_an_earlier_release_change_nothing(each_helm, tmp_path, values, release):
     # This is what `helm upgrade --reuse-values` does.
