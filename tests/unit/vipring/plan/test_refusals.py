@@ -50,9 +50,9 @@ def test_a_bad_configuration(data: str) -> None:
     core, speaker = in_force(objects(f"data: {{config: '{GOOD}'}}"))
     bad = objects(data)
     core.set_config(bad.config_maps["metallb-system/config"])
-    speaker.take_config(read_config(bad.config_maps["metallb-system/config"]))
+    speaker.config.take(read_config(bad.config_maps["metallb-system/config"]))
     assert core.config_error
-    assert speaker.config_error == core.config_error
+    assert speaker.config.error == core.config_error
     assert any(core.config_error in error for error in plan(bad).errors)
 
 
@@ -60,10 +60,10 @@ def test_a_deleted_configuration() -> None:
     good = objects(f"data: {{config: '{GOOD}'}}")
     core, speaker = in_force(good)
     core.set_config(None)
-    speaker.take_config(read_config(None))
-    assert speaker.config_error == core.config_error == "the ConfigMap is missing"
+    speaker.config.take(read_config(None))
+    assert speaker.config.error == core.config_error == "the ConfigMap is missing"
     core.config = None
     speaker.decider.config = None
     core.set_config(None)
-    speaker.take_config(read_config(None))
-    assert speaker.config_error is core.config_error is None, "nobody can go on with an earlier one"
+    speaker.config.take(read_config(None))
+    assert speaker.config.error is core.config_error is None, "nobody can go on with an earlier one"
