@@ -51,8 +51,8 @@ def test_an_operators_word_leads_to_its_section(word, shown, case):
 def test_every_heading_that_is_listed_can_be_printed():
     found = manual.search("node")
     assert len(found) > 10
-    for each in found:
-        assert manual.entry(each.topic).splitlines()[0].lstrip("# ") == each.title
+    for heading in found:
+        assert manual.entry(heading.topic).splitlines()[0].lstrip("# ") == heading.title
 
 
 @pytest.mark.usefixtures("_small_manual")

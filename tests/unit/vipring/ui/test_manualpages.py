@@ -21,14 +21,14 @@ def resolves(url: str) -> bool:
 
 
 def test_every_finding_links_to_its_section():
-    assert [each for each in catalog.CATALOG if not resolves(f"/{catalog.manual(each)}")] == []
+    assert [kind for kind in catalog.CATALOG if not resolves(f"/{catalog.manual(kind)}")] == []
 
 
 def test_the_links_of_troubleshooting_and_installation_lead_to_sections():
     for name in (manual.FINDINGS, "reference/gitops.md"):
         links = re.findall(r'<a href="(?!https://)([^"]+)"', page(name).partition("<main")[2])
         assert links
-        assert [each for each in links if not resolves(urljoin(manualpages.PREFIX + name, each))] == []
+        assert [link for link in links if not resolves(urljoin(manualpages.PREFIX + name, link))] == []
 
 
 def test_comments_and_diagrams_are_left_out():
