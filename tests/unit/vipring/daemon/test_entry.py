@@ -8,12 +8,10 @@ import subprocess
 import sys
 from ipaddress import ip_network
 from pathlib import Path
-from unittest.mock import Mock
 
 import anyio
 import pytest
 
-from announcer.layer2.process import launch
 from vipring.daemon import entry as resident
 from vipring.daemon.entry import leaves
 
@@ -107,22 +105,6 @@ def test_without_the_capability_for_raw_sockets_it_says_so() -> None:
     assert done.returncode == 1, done.stderr
     assert len(done.stderr.splitlines()) == 1, done.stderr
     assert "CAP_NET_RAW" in done.stderr
-
-
-def test_the_responder_is_told_its_pace(monkeypatch: pytest.MonkeyPatch) -> None:
-    responder = Mock()
-    # It would take NET_ADMIN from this process, and so from all later tests.
-    monkeypatch.setattr(resident, "_launch_relay", lambda: None)
-    monkeypatch.setattr(launch, "launch", lambda _: responder)
-    monkeypatch.setattr(launch, "require_raw_sockets", lambda: None)
-    monkeypatch.setattr(resident, "_run_speaker", lambda *_: 0)
-    monkeypatch.setattr(resident, "_end_on_sigterm", lambda: None)
-    flags = ["--gratuitous-rate=500", "--gratuitous-arp-interval=30", "--arp-limit=15"]
-    assert resident.speaker(["--node-name=n1", *flags]) == 0
-    assert [call[0] for call in responder.method_calls] == ["limit_arp", "pace", "repeat_every", "close"]
-    responder.limit_arp.assert_called_once_with(15)
-    responder.pace.assert_called_once_with(500)
-    responder.repeat_every.assert_called_once_with(30)
 
 
 @pytest.mark.parametrize("program", ["speaker", "controller"])
