@@ -36,7 +36,7 @@ def derive_key(secret: bytes, size: Literal[16, 32] = 32) -> bytes:
 class ForeignKey(bytes):
     """A key that is held only to communicate with other programs, such as newer MetalLB releases.
 
-    It is sent unasked only to members that do not run vipring, and it signs no ARP or NDP frames.
+    A vipring member gets it only after it has used it, or was introduced with it. It signs no ARP or NDP frames.
     """
 
     __slots__ = ()

@@ -116,7 +116,7 @@ def test_after_a_change_of_the_secret_the_size_stays() -> None:
     assert keys.take_keys_for(OTHER, ping=True) == (later[1],)
 
 
-def test_only_a_plain_member_is_sent_the_foreign_key_unasked() -> None:
+def test_the_foreign_key_is_tried_first_only_for_a_plain_member() -> None:
     keys = PeerKeys(ALL, most=8)
     assert keys.take_keys_for(OTHER, ping=True) == (LONG, SHORT)
     assert keys.stream_keys(OTHER) == [LONG, SHORT, HASHED]
