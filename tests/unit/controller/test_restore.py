@@ -160,10 +160,10 @@ def test_a_restore_ends_the_pause_of_a_contested_status():
     server = Server(LAN, service("web"))
     earlier = server["web"]
     server.put(earlier)
-    leader.contests.record_overwrite("default/web", [A], ["203.0.113.1"], 0.0)
+    leader.write_conflicts.record_overwrite("default/web", [A], ["203.0.113.1"], 0.0)
     for new, old, contested in ((server["web"], earlier, True), (earlier, server["web"], False)):
         leader._handle_service(Mock(), Upserted(new, old))
-        assert bool(leader.contests.present(1.0)) == contested
+        assert bool(leader.write_conflicts.present(1.0)) == contested
 
 
 def act(rng, server):
