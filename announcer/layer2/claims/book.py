@@ -348,12 +348,13 @@ class ClaimBook:
             self._machine.steps.schedule(address, claim, claim.contested + REANNOUNCE_S)
 
     def handle_unsigned_answer(
-        self, frame: Said, now: float, *, marked: bool = False, plain: bool = False
+        self, frame: Said, now: float, *, marked: bool = False, plain: bool = False, proxy: bool = False
     ) -> None:
         """Handle a reply that no responder of this ring signed, perhaps for an address that this node probes for.
 
         `marked`: the sender is a speaker with another secret. During a secret rotation it may soon be gone.
         `plain`: the sender may be a ring member that runs other software, such as MetalLB.
+        `proxy`: the sender answers for every address, so its reply does not show that this one is in use.
 
         A sender with an unknown MAC looks like a conflicting host. That includes a MetalLB speaker, and a
         switch that replies from its cache for a member that died before this speaker started.
@@ -361,6 +362,8 @@ class ClaimBook:
         address = frame.sender_ip
         mac = frame.sender_mac
         claim = self._claims.get(address)
+        if proxy and claim is not None and claim.state is State.CONFLICTED:
+            return
         if claim is None or claim.state is not State.ASKING or self._neighbours.selection.is_mine(mac):
             self.handle_unsigned_announcement(frame, now, marked=marked, plain=plain)
             return
@@ -368,7 +371,7 @@ class ClaimBook:
         if self._neighbours.members.member_with(mac, now) is not None:
             self.strangers.member_heard(address, claim, mac, now)
             self.probe_at(address, mac)
-        else:
+        elif not proxy:
             self.strangers.handle_reply(address, claim, mac, now, marked=marked, plain=plain)
 
     def handle_unsigned_announcement(

@@ -67,6 +67,8 @@ class Strangers:
             self._machine.open_window(address, claim, now + UNKNOWN_S / 4)
             return
         self._neighbours.hellos.call(self._neighbours.selection.home(address), now)
+        if past is None:
+            claim.sole_cause = mac
         claim.stranger = mac
         claim.alarmed = now
         self._machine.leave_to_host(address, claim, now)
@@ -98,6 +100,21 @@ class Strangers:
         notices = self._machine.notices
         if notices.is_due(address, now) and self._neighbours.members.member_with(mac, now) is None:
             notices.handle_host_frame(address, now)
+
+    def handle_proxy(self, mac: bytes, now: float) -> None:
+        """Stop waiting for a host that has turned out to answer for every address.
+
+        If that host alone caused a wait, the address is probed for again at once, which also finds a real holder
+        beside it. Otherwise the real holder may only be failing over, so the count of its silence begins.
+        """
+        for address, claim in list(self._machine.claims.items()):
+            if claim.stranger != mac:
+                continue
+            claim.stranger = b""
+            if claim.sole_cause == mac:
+                self._history.record(address, Notice.FOREIGN, now)
+            if claim.state is State.CONFLICTED:
+                self._machine.start_fresh(address, claim, now, Reason.WANTED)
 
     def member_heard(self, address: bytes, claim: Claim, mac: bytes, now: float) -> None:
         """Handle a frame from a member's MAC. If the claim took that MAC for a foreign host's, end its wait."""

@@ -73,6 +73,8 @@ class Segment:
         """How many bursts the whole segment is in."""
         self.host_since: float | None = None
         """Since when a host is there that answers everything."""
+        self.foreign_delay_s = 0.0
+        """How much later than other hosts those in `foreign` answer."""
         self.foreign: dict[bytes, bytes] = {}
         """The addresses that another host has, each with that host's MAC. It answers broadcast and unicast requests."""
         self.sends: Callable[[Node, Said], None] = lambda *_: None
@@ -144,7 +146,7 @@ class Segment:
         if self.host_since is not None and asks and said.destination == arp.BROADCAST:
             self._answer(lan, sender, said, HOST_MAC)
         if asks and (mac := self.foreign.get(said.target_ip)) and said.destination in (arp.BROADCAST, mac):
-            self._answer(lan, sender, said, mac)
+            self.at(self.foreign_delay_s, partial(self._answer, lan, sender, said, mac))
         switch = lan.switches[sender.side]
         cached = switch.answer_for(said)
         if cached is not None:

@@ -132,6 +132,31 @@ def test_the_polls_follow_the_old_hosts_failover_even_if_another_node_is_elected
     assert {frame.destination for frame in cluster.run_and_capture_requests(5.0)} == {STANDBY_MAC}
 
 
+@FAMILIES
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_a_host_that_answers_for_every_address_is_not_waited_for(version, nodes):
+    cluster = Cluster(version=version, nodes=nodes)
+    cluster.segment.host_since = cluster.segment.now
+    cluster.add(3, foreign=False)
+    assert cluster.probe_owners() == [1] * 3
+
+
+@FAMILIES
+@pytest.mark.parametrize("proxy_is_first", [True, False])
+def test_a_real_holder_beside_a_proxy_is_waited_for_until_it_has_gone(version, proxy_is_first):
+    cluster = Cluster(version=version)
+    cluster.segment.foreign_delay_s = 0.02
+    cluster.segment.host_since = cluster.segment.now if proxy_is_first else None
+    cluster.add(3, foreign=True)
+    cluster.segment.host_since = cluster.segment.now
+    cluster.old_host_fails_over()
+    cluster.run(2 * SILENCE_S)
+    assert not cluster.ever_announced()
+    cluster.hold(None)
+    cluster.run(TAKEN_S)
+    assert cluster.probe_owners() == [1] * 3
+
+
 def test_the_wait_ends_when_a_speaker_replaces_the_program_on_its_node():
     """A MetalLB speaker that was not in the ring had the addresses."""
     cluster = Cluster()
