@@ -321,7 +321,7 @@ class ClaimBook:
 
     def handle_announcement(self, address: bytes, trailer: Trailer, now: float) -> None:
         """Handle another member's verified announcement of an address."""
-        self._machine.history.record(address, Notice.ANNOUNCED, now)
+        self._machine.history.record(address, Notice.ANNOUNCED)
         claim = self._claims.get(address)
         if claim is None:
             return

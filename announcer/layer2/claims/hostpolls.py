@@ -7,6 +7,7 @@ from typing import Final
 
 from announcer.layer2.claims.claim import Claim
 from announcer.layer2.claims.notices import Notices
+from announcer.layer2.claims.silence import can_hear
 from announcer.layer2.segment.arplimit import Use
 from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.wire.signed import NONCE_BYTES
@@ -23,6 +24,10 @@ LEAST_MISSES: Final = 3
 """The fewest unanswered polls after which an address counts as given up. It matters if polls are far apart."""
 POLLS_PER_S: Final = 20
 """The most polls per second for all addresses together. More addresses take turns."""
+_PROOF_S: Final = 1.5
+"""How old a neighbour's reply may be before a poll probes the link too. The data path check is usually sooner."""
+_ROUNDING_S: Final = 0.0005
+"""The sum of ten intervals can fall short of SILENCE_S by a floating-point error."""
 _LIMIT_PER_POLL: Final = 8
 """Under an ARP limit, one poll per second is sent for this many frames of the limit. A poll has up to two frames."""
 
@@ -30,7 +35,8 @@ _LIMIT_PER_POLL: Final = 8
 class _Poll:
     """The polls for one address.
 
-    `misses` counts those since the host's last frame, and `silent_since` is the first's time.
+    `misses` counts those since the host's last frame, and `silent_since` is the first's time. It begins again
+    while this node cannot hear.
     """
 
     __slots__ = ("due", "misses", "silent_since")
@@ -97,8 +103,9 @@ class HostPolls:
         abandoned = []
         while (due := self.next_deadline()) is not None and due <= now:
             address, poll = next(iter(self._polls.items()))
-            # Round, or the sum of ten intervals could fall short of SILENCE_S by a floating-point error.
-            if poll.misses >= LEAST_MISSES and round(now - poll.silent_since, 3) >= SILENCE_S:
+            if not self._can_hear(address, now):
+                poll.silent_since = inf
+            if poll.misses >= LEAST_MISSES and now - poll.silent_since >= SILENCE_S - _ROUNDING_S:
                 self.stop(address)
                 abandoned.append(address)
             else:
@@ -116,10 +123,23 @@ class HostPolls:
         for index in self._neighbours.selection.home(address) if claim.stranger else ():
             sender.probe(index, address, claim.nonce, to=claim.stranger, anonymous=True)
         if poll.misses or not claim.stranger:
-            self._notices.broadcast(address, now)
+            self._notices.broadcast(address)
+        self._test_links(address, claim.nonce, now)
+        if not poll.misses or self._can_hear(address, now):
+            poll.silent_since = min(poll.silent_since, now)
         poll.misses += 1
-        poll.silent_since = min(poll.silent_since, now)
         poll.due = now + POLL_S
         self._polls.move_to_end(address)
         polls_per_s = min(POLLS_PER_S, sender.limit.frames_per_s / _LIMIT_PER_POLL or inf)
         self._allowed_at = now + 1 / polls_per_s
+
+    def _can_hear(self, address: bytes, now: float) -> bool:
+        neighbours = self._neighbours
+        return can_hear(neighbours.members, neighbours.link_probes, neighbours.selection.home(address), now)
+
+    def _test_links(self, address: bytes, nonce: bytes, now: float) -> None:
+        """Probe the neighbours on the address's interfaces, unless one has replied within _PROOF_S."""
+        link_probes = self._neighbours.link_probes
+        for index in self._neighbours.selection.home(address):
+            if link_probes.free_at() <= now:
+                link_probes.probe_neighbours(index, nonce, now, since=now - _PROOF_S)

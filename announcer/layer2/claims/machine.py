@@ -11,7 +11,7 @@ from announcer.layer2.claims.history import History
 from announcer.layer2.claims.holders import Holders
 from announcer.layer2.claims.hostpolls import HostPolls
 from announcer.layer2.claims.notices import Notices
-from announcer.layer2.claims.silence import ALONE_S, probing_is_futile, reason_to_announce
+from announcer.layer2.claims.silence import ALONE_S, can_hear, probing_is_futile, reason_to_announce
 from announcer.layer2.claims.states import (
     ANSWERING,
     ANYONE,
@@ -117,6 +117,7 @@ class ClaimMachine:
             return
         claim.since = now
         if not self._neighbours.selection.home(address):
+            self._renew_wait(address, claim)
             self.set_state(address, claim, State.ASKING, Reason.LINK_DOWN)
             if claim.successor:
                 self.steps.schedule(address, claim, claim.give_up_at)
@@ -133,7 +134,7 @@ class ClaimMachine:
         self, address: bytes, claim: Claim, reason: Reason, now: float, previous_owner: bytes = b""
     ) -> None:
         """Start answering for an address that is free or was released. If the claim has a successor, hand it over."""
-        self._end_wait(address, claim, now)
+        self._end_wait(address, claim)
         self._retry_unanswered(self._neighbours.selection.home(address), now)
         if claim.successor:
             self.hand_over(address, claim, now)
@@ -167,7 +168,7 @@ class ClaimMachine:
 
     def hold(self, address: bytes, claim: Claim, name: bytes, reason: Reason, now: float) -> None:
         """A member answers for the address. Poll that member until it releases the address or stops replying."""
-        self._end_wait(address, claim, now)
+        self._end_wait(address, claim)
         self._retry_unanswered(self._neighbours.selection.home(address), now)
         if claim.successor:
             self.end(address, claim, Reason.TAKEN_OVER)
@@ -175,12 +176,20 @@ class ClaimMachine:
         self.set_state(address, claim, State.HELD, reason, holder=name)
         self.holders.hold(name, address, now)
 
-    def _end_wait(self, address: bytes, claim: Claim, now: float) -> None:
+    def _end_wait(self, address: bytes, claim: Claim) -> None:
         """Record that the address is this cluster's, so that no foreign host blocks it from now on."""
-        self.history.record(address, Notice.ANNOUNCED, now)
+        self.history.record(address, Notice.ANNOUNCED)
         claim.known = True
         claim.conflicted = None
         claim.stranger = b""
+
+    def _renew_wait(self, address: bytes, claim: Claim) -> None:
+        """Require a full silence again of the host that a claim waits for, because this node cannot hear it now.
+
+        After a restart of the switch, that host's port may come up later than this node's.
+        """
+        if claim.conflicted is not None:
+            self.history.record(address, Notice.WAITING)
 
     def leave_to_host(self, address: bytes, claim: Claim, now: float) -> None:
         """Enter or update the state CONFLICTED, and report the host's MAC. The caller arranges the next probe."""
@@ -211,7 +220,7 @@ class ClaimMachine:
         for address in self.holders.handle_timer(now):
             self.start_fresh(address, self.claims[address], now, Reason.HOLDER_SILENT)
         for address in self.host_polls.take_abandoned(now):
-            self.history.record(address, Notice.FOREIGN, now)
+            self.history.record(address, Notice.FOREIGN)
             self.start_probing(address, self.claims[address], now, Reason.WANTED)
 
     def _step(self, address: bytes, claim: Claim, now: float) -> None:
@@ -310,7 +319,7 @@ class ClaimMachine:
 
     def _send_probes(self, address: bytes, claim: Claim, now: float) -> None:
         claim.probes += 1
-        flags = FLAG_UNSURE if self.history.of(address, now) is None else 0
+        flags = FLAG_UNSURE if self.history.of(address) is None else 0
         for index in self._neighbours.selection.home(address):
             if not claim.skipped:
                 self._neighbours.sender.probe(index, address, claim.nonce, anonymous=True, flags=flags)
@@ -325,7 +334,7 @@ class ClaimMachine:
         if reason is not None and claim.skipped:
             self._retry_unanswered(home, now)
             self.open_window(address, claim, now)
-        elif reason is not None and self.history.of(address, now) is Notice.WAITING and not claim.successor:
+        elif reason is not None and self.history.of(address) is Notice.WAITING and not claim.successor:
             # The host that the cluster waits for may only be failing over, so a single silence proves nothing.
             self.leave_to_host(address, claim, now)
             self.host_polls.restart(address, now)
@@ -334,6 +343,8 @@ class ClaimMachine:
         elif now - claim.since < ALONE_S:
             self.open_window(address, claim, now + self._limit.slowed(0.0))
         else:
+            if not can_hear(self._neighbours.members, self._neighbours.link_probes, home, now):
+                self._renew_wait(address, claim)
             self.set_state(address, claim, State.ASKING, Reason.LINK_NOT_PROVEN)
             self.open_window(address, claim, now + self._unanswered.add(address, home))
 

@@ -49,11 +49,11 @@ class Notices:
         if self.is_due(address, now):
             first, _ = self._sent.get(address, (now, now))
             self._sent[address] = first, now
-            self.broadcast(address, now)
+            self.broadcast(address)
 
-    def broadcast(self, address: bytes, now: float) -> None:
+    def broadcast(self, address: bytes) -> None:
         """Send what is known of the address to all members. Every other host takes the frame for a probe."""
-        notice = self._history.of(address, now)
+        notice = self._history.of(address)
         if notice is None:
             return
         for index in self._neighbours.selection.home(address):
@@ -61,7 +61,7 @@ class Notices:
 
     def reply(self, interface: int, address: bytes, name: bytes, now: float) -> None:
         """Send what is known of the address to the member `name`, if the ARP limit has room."""
-        notice = self._history.of(address, now)
+        notice = self._history.of(address)
         if notice is not None and self._neighbours.sender.limit.free_at(Use.GREETING) <= now:
             self._neighbours.sender.notify(interface, address, notice, name)
 

@@ -21,6 +21,24 @@ LONELY_S: Final = 5.0
 This node's own link may have failed, so it also requires a frame from some other host within this time. With a lower
 value, a quiet segment may carry no such frame. A higher one delays the takeover.
 """
+DEAF_S: Final = 2.5
+"""A node that waits for another host counts as cut off if no neighbour has replied for this long.
+
+It spans two rounds of link probes. With a lower value, a lost frame would restart the count of that host's silence.
+"""
+
+
+def can_hear(members: MemberTable, link_probes: LinkProbes, home: Collection[int], now: float) -> bool:
+    """Whether a foreign host's reply would have arrived lately on one of the interfaces `home`.
+
+    Without a neighbour to probe, any frame since the interface came up is enough. A switch port may have a carrier
+    for 30 s before it forwards.
+    """
+    expected = [index for index in home if link_probes.expects_reply(index)]
+    if not expected:
+        return any(link_probes.has_received(index) for index in home)
+    proven = any(link_probes.proved_since(index, now - DEAF_S) for index in expected)
+    return proven or _hears_only_hosts(members, link_probes, expected, now)
 
 
 def reason_to_announce(

@@ -54,7 +54,7 @@ class Strangers:
         if plain:
             # MetalLB waits for nobody, and its announcements are unsigned. So a recorded wait may be long over.
             self._history.forget_wait(address)
-        past = self._history.of(address, now)
+        past = self._history.of(address)
         if claim.successor or past is Notice.ANNOUNCED or (past is None and claim.known):
             return
         first = claim.conflicted is None
@@ -112,7 +112,7 @@ class Strangers:
                 continue
             claim.stranger = b""
             if claim.sole_cause == mac:
-                self._history.record(address, Notice.FOREIGN, now)
+                self._history.record(address, Notice.FOREIGN)
             if claim.state is State.CONFLICTED:
                 self._machine.start_fresh(address, claim, now, Reason.WANTED)
 
@@ -121,7 +121,7 @@ class Strangers:
         if mac != claim.stranger:
             return
         claim.stranger = b""
-        self._history.record(address, Notice.FOREIGN, now)
+        self._history.record(address, Notice.FOREIGN)
         if claim.state is State.CONFLICTED:
             self._machine.start_probing(address, claim, now, Reason.WANTED)
 
@@ -130,11 +130,11 @@ class Strangers:
         assert claim.conflicted is not None
         lasted_s = now - claim.conflicted
         if lasted_s < EXCHANGED_S and (marked or self._may_be_unknown_member(address)):
-            self._history.record(address, Notice.FOREIGN, now)
+            self._history.record(address, Notice.FOREIGN)
             self._machine.host_polls.stop(address)
             self._machine.steps.schedule(address, claim, now + BACK_OFF_S[lasted_s > 0])
         else:
-            self._history.record(address, Notice.WAITING, now)
+            self._history.record(address, Notice.WAITING)
             self._machine.host_polls.restart(address, now)
         self._machine.notices.handle_host_frame(address, now)
 
@@ -162,15 +162,15 @@ class Strangers:
 
     def handle_query(self, interface: int, address: bytes, name: bytes, now: float) -> None:
         """Handle a probe by a member that does not know the address's past. Only a wait is worth a reply."""
-        if self._history.of(address, now) is not Notice.ANNOUNCED:
+        if self._history.of(address) is not Notice.ANNOUNCED:
             self._reply(interface, address, name, now)
 
     def handle_notice(self, interface: int, address: bytes, name: bytes, notice: Notice, now: float) -> None:
         """Handle a member's verified notice. Correct that member if it waits for an address that was announced."""
         claim = self._machine.claims.get(address)
-        before = self._history.of(address, now)
+        before = self._history.of(address)
         if notice is Notice.ANNOUNCED:
-            self._history.record(address, notice, now)
+            self._history.record(address, notice)
             if claim is not None and claim.state is State.CONFLICTED:
                 self._machine.start_probing(address, claim, now, Reason.WANTED)
         elif before is Notice.ANNOUNCED:
@@ -180,7 +180,7 @@ class Strangers:
                 self._machine.notices.handle_host_frame(address, now)
         elif claim is None or claim.conflicted is None:
             # A claim that waits for the host itself knows better how long that has been silent.
-            self._history.record(address, notice, now)
+            self._history.record(address, notice)
             if claim is not None and claim.state is State.ASKING and claim.probes and before is None:
                 # Probe again, because the host's reply may have been ignored before this notice came.
                 self._machine.open_window(address, claim, now)

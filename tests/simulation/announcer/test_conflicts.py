@@ -80,6 +80,21 @@ class Cluster(Trial):
         self.hold(None)
         self.segment.at(OLD_FAILOVER_S, partial(self.hold, mac))
 
+    def restart_switch(self, seconds, *, loses_carrier):
+        """The switch forwards nothing for so long. A lost carrier returns after a third of that time."""
+        self.segment.lans[1].outage = True
+        if loses_carrier:
+            self._set_carriers(up=False)
+            self.segment.at(seconds / 3, partial(self._set_carriers, up=True))
+        self.run(seconds)
+        self.segment.lans[1].outage = False
+
+    def _set_carriers(self, *, up):
+        for node in self.nodes:
+            views = [node.ports[1].view] if up else []
+            node.core.set_interfaces(views, now=self.segment.now)
+            node.follow()
+
     def probe_owners(self):
         return [len(self.segment.probe_owners(address)) for address in self.addresses]
 
@@ -155,6 +170,22 @@ def test_a_real_holder_beside_a_proxy_is_waited_for_until_it_has_gone(version, p
     cluster.hold(None)
     cluster.run(TAKEN_S)
     assert cluster.probe_owners() == [1] * 3
+
+
+@pytest.mark.parametrize("nodes", [1, 3])
+@pytest.mark.parametrize("loses_carrier", [False, True])
+@pytest.mark.parametrize("outage_s", [9.0, 90.0])
+def test_the_count_of_silence_begins_again_after_a_restart_of_the_switch(nodes, loses_carrier, outage_s):
+    cluster = Cluster(nodes=nodes).add(2, foreign=True)
+    cluster.hold(None)
+    cluster.restart_switch(outage_s, loses_carrier=loses_carrier)
+    cluster.run(SILENCE_S - 1.0)
+    cluster.hold(OLD_MAC)
+    cluster.run(2 * SILENCE_S)
+    assert not cluster.ever_announced()
+    cluster.hold(None)
+    cluster.run(TAKEN_S)
+    assert cluster.probe_owners() == [1] * 2
 
 
 def test_the_wait_ends_when_a_speaker_replaces_the_program_on_its_node():

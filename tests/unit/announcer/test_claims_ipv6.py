@@ -42,6 +42,7 @@ def seconds_until_a_silent_host_loses(wire, text):
         now += STEP_S
         book.handle_timer(now)
         if silent_since is None:
+            neighbours.link_probes.notice(2, reply, now)
             book.handle_unsigned_answer(reply, now)
         for output in book.take_outputs():
             if isinstance(output, Changed) and output.state is State.CONFLICTED:
