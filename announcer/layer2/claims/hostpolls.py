@@ -120,10 +120,8 @@ class HostPolls:
         if self._allowed_at > now:
             return
         claim.renew_nonce(self._entropy(NONCE_BYTES))
-        for index in self._neighbours.selection.home(address) if claim.stranger else ():
-            sender.probe(index, address, claim.nonce, to=claim.stranger, anonymous=True)
-        if poll.misses or not claim.stranger:
-            self._notices.broadcast(address)
+        for index in self._neighbours.selection.home(address):
+            self._send_on(index, address, claim, poll.misses)
         self._test_links(address, claim.nonce, now)
         if not poll.misses or self._can_hear(address, now):
             poll.silent_since = min(poll.silent_since, now)
@@ -132,6 +130,22 @@ class HostPolls:
         self._polls.move_to_end(address)
         polls_per_s = min(POLLS_PER_S, sender.limit.frames_per_s / _LIMIT_PER_POLL or inf)
         self._allowed_at = now + 1 / polls_per_s
+
+    def _send_on(self, interface: int, address: bytes, claim: Claim, misses: int) -> None:
+        """Send the frames of one poll on an interface.
+
+        A host that answers gets a unicast probe from 0.0.0.0, because only a reply to that proves a holder. A silent
+        one may be testing its address after a restart, and would take that probe for a conflict.
+        """
+        sender = self._neighbours.sender
+        if claim.stranger and misses:
+            sender.ask(interface, address, claim.nonce, to=claim.stranger)
+        elif claim.stranger:
+            sender.probe(interface, address, claim.nonce, to=claim.stranger, anonymous=True)
+        # A broadcast from 0.0.0.0 can harm the host, so a few lost frames must not cause one.
+        enough_misses = LEAST_MISSES if sender.must_be_anonymous(interface, address) else 1
+        if misses >= enough_misses or not claim.stranger:
+            self._notices.broadcast(interface, address)
 
     def _can_hear(self, address: bytes, now: float) -> bool:
         neighbours = self._neighbours

@@ -32,6 +32,7 @@ from announcer.layer2.segment.arplimit import Use
 from announcer.layer2.segment.evidence import APART_S, PROBES_PER_WINDOW
 from announcer.layer2.segment.membertable import UNHEARD_S
 from announcer.layer2.segment.neighbours import Neighbours
+from announcer.layer2.wire.frame import BROADCAST
 from announcer.layer2.wire.signed import FLAG_UNSURE, NONCE_BYTES, Notice
 
 OFFER_S: Final = 0.3
@@ -123,7 +124,15 @@ class ClaimMachine:
                 self.steps.schedule(address, claim, claim.give_up_at)
             return
         self.set_state(address, claim, State.ASKING, reason)
+        claim.unconfirmed = ()
+        self.spare_host(address, claim, claim.stranger)
         self.open_window(address, claim, now)
+
+    def spare_host(self, address: bytes, claim: Claim, mac: bytes) -> None:
+        """Send the next series of probes only to the host that has replied from `mac`, if a broadcast could harm it."""
+        home = self._neighbours.selection.home(address)
+        harmful = any(self._neighbours.sender.must_be_anonymous(index, address) for index in home)
+        claim.unicast_to = mac if harmful else b""
 
     def start_fresh(self, address: bytes, claim: Claim, now: float, reason: Reason) -> None:
         """Start probing for the address, and let the rate limiter order its first probes by the address's priority."""
@@ -322,7 +331,8 @@ class ClaimMachine:
         flags = FLAG_UNSURE if self.history.of(address) is None else 0
         for index in self._neighbours.selection.home(address):
             if not claim.skipped:
-                self._neighbours.sender.probe(index, address, claim.nonce, anonymous=True, flags=flags)
+                to = claim.unicast_to or BROADCAST
+                self._neighbours.sender.ask(index, address, claim.nonce, to=to, flags=flags)
             self._neighbours.link_probes.probe_neighbours(index, claim.nonce, now, since=claim.started)
         self.steps.schedule(address, claim, now + APART_S)
 
@@ -331,7 +341,11 @@ class ClaimMachine:
         claim.fresh = False
         home = self._neighbours.selection.home(address)
         reason = reason_to_announce(self._neighbours.members, self._neighbours.link_probes, home, claim, now)
-        if reason is not None and claim.skipped:
+        if claim.unicast_to and not claim.skipped:
+            # Only one host was asked, so the address may still be in use at another MAC.
+            claim.unicast_to = b""
+            self.open_window(address, claim, now)
+        elif reason is not None and claim.skipped:
             self._retry_unanswered(home, now)
             self.open_window(address, claim, now)
         elif reason is not None and self.history.of(address) is Notice.WAITING and not claim.successor:

@@ -14,6 +14,8 @@ REPEATED_S: Final = 1.5
 """For how long notices are repeated after a conflict has begun or a member has started, because frames may be lost."""
 GAP_S: Final = 0.5
 """The minimum interval between two notices about one address. The other host's reply to one must not cause the next."""
+MAX_UNICASTS: Final = 16
+"""The most members that get a notice by unicast, where a broadcast could harm the other host. The others must ask."""
 
 
 class Notices:
@@ -45,19 +47,26 @@ class Notices:
         )
 
     def handle_host_frame(self, address: bytes, now: float) -> None:
-        """Broadcast a notice about a claimed address that another host uses, if one is due."""
+        """Send the members a notice about a claimed address that another host uses, if one is due."""
         if self.is_due(address, now):
             first, _ = self._sent.get(address, (now, now))
             self._sent[address] = first, now
-            self.broadcast(address)
+            for index in self._neighbours.selection.home(address):
+                self._send_harmlessly(index, address, now)
 
-    def broadcast(self, address: bytes) -> None:
+    def _send_harmlessly(self, interface: int, address: bytes, now: float) -> None:
+        """Broadcast a notice, or send it to single members if a broadcast would have the sender 0.0.0.0."""
+        if not self._neighbours.sender.must_be_anonymous(interface, address):
+            self.broadcast(interface, address)
+            return
+        for name in self._neighbours.members.index(interface).alive[:MAX_UNICASTS]:
+            self.reply(interface, address, name, now)
+
+    def broadcast(self, interface: int, address: bytes) -> None:
         """Send what is known of the address to all members. Every other host takes the frame for a probe."""
         notice = self._history.of(address)
-        if notice is None:
-            return
-        for index in self._neighbours.selection.home(address):
-            self._neighbours.sender.notify_all(index, address, notice, self._neighbours.ring.alive)
+        if notice is not None:
+            self._neighbours.sender.notify_all(interface, address, notice, self._neighbours.ring.alive)
 
     def reply(self, interface: int, address: bytes, name: bytes, now: float) -> None:
         """Send what is known of the address to the member `name`, if the ARP limit has room."""

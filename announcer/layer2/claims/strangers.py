@@ -8,6 +8,7 @@ from typing import Final
 from announcer.layer2.claims.claim import Claim
 from announcer.layer2.claims.machine import ClaimMachine
 from announcer.layer2.claims.states import Alarm, Reason, State
+from announcer.layer2.segment.arplimit import Use
 from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.wire.signed import Notice
 
@@ -29,6 +30,8 @@ A lower value takes such a member for a conflicting host. A higher one reports a
 """
 ALARM_AGAIN_S: Final = 60.0
 """The interval at which a polled host is reported again. Each report costs a broadcast that tests for proxy ARP."""
+MAX_UNCONFIRMED: Final = 4
+"""The most hosts whose confirmation one attempt to take an address waits for. Each costs up to 60 ms."""
 
 
 class Strangers:
@@ -44,6 +47,28 @@ class Strangers:
 
     # The methods below handle unsigned frames.
 
+    def confirm(self, interface: int, address: bytes, mac: bytes, now: float) -> None:
+        """Handle a reply to a request from this node's own address: repeat the request by unicast from 0.0.0.0.
+
+        Linux's proxy ARP and a switch's ARP cache answer only the first kind. A host that has the address answers both.
+        """
+        claim = self._machine.claims[address]
+        if claim.state not in (State.ASKING, State.CONFLICTED):
+            return
+        sender = self._neighbours.sender
+        decides = self._would_wait(address, claim)
+        if decides or sender.limit.free_at(Use.ROUTINE) <= now:
+            sender.probe(interface, address, claim.nonce, to=mac, anonymous=True)
+        awaited = mac in claim.unconfirmed or len(claim.unconfirmed) >= MAX_UNCONFIRMED
+        if decides and claim.state is State.ASKING and not awaited:
+            claim.unconfirmed = (*claim.unconfirmed, mac)
+            self._machine.open_window(address, claim, now)
+
+    def _would_wait(self, address: bytes, claim: Claim) -> bool:
+        """Whether the claim must leave its address to a foreign host that has it."""
+        past = self._history.of(address)
+        return not (claim.successor or past is Notice.ANNOUNCED or (past is None and claim.known))
+
     def handle_reply(
         self, address: bytes, claim: Claim, mac: bytes, now: float, *, marked: bool, plain: bool
     ) -> None:
@@ -54,8 +79,7 @@ class Strangers:
         if plain:
             # MetalLB waits for nobody, and its announcements are unsigned. So a recorded wait may be long over.
             self._history.forget_wait(address)
-        past = self._history.of(address)
-        if claim.successor or past is Notice.ANNOUNCED or (past is None and claim.known):
+        if not self._would_wait(address, claim):
             return
         first = claim.conflicted is None
         if (
@@ -64,10 +88,11 @@ class Strangers:
             and now - claim.since < UNKNOWN_S
             and self._neighbours.members.misses_members()
         ):
+            self._machine.spare_host(address, claim, mac)
             self._machine.open_window(address, claim, now + UNKNOWN_S / 4)
             return
         self._neighbours.hellos.call(self._neighbours.selection.home(address), now)
-        if past is None:
+        if self._history.of(address) is None:
             claim.sole_cause = mac
         claim.stranger = mac
         claim.alarmed = now

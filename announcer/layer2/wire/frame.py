@@ -81,7 +81,7 @@ class Wire(Protocol):
     owners would forward that reply to each other until its hop limit expires.
     """
     probes_from_unspecified: bool
-    """Whether probes use the all-zero sender address, from which no host learns an entry (RFC 5227).
+    """Whether probes may use the all-zero sender address, from which no host learns an entry (RFC 5227).
     With NDP, such a probe would make another host's duplicate address detection fail.
     """
     loses_trailers: bool

@@ -26,6 +26,7 @@ from tests.simulation.announcer.node import Node, Plain
 from tests.simulation.announcer.switch import USUAL_AGEING_S, Switch
 
 HOST_MAC = bytes.fromhex("0200000000fd")
+PROXY_MAC = bytes.fromhex("0200000000fc")
 SAMPLE_S = 0.01
 LATENCY_S = (0.0001, 0.001)
 """The time until a process has read a frame.
@@ -73,6 +74,8 @@ class Segment:
         """How many bursts the whole segment is in."""
         self.host_since: float | None = None
         """Since when a host is there that answers everything."""
+        self.linux_proxy = False
+        """Whether a host answers as Linux's proxy_arp does: every request, except those from 0.0.0.0."""
         self.foreign_delay_s = 0.0
         """How much later than other hosts those in `foreign` answer."""
         self.foreign: dict[bytes, bytes] = {}
@@ -143,8 +146,15 @@ class Segment:
         if self.stripping:
             frame = self.wire.encode(said)
         asks = said.operation == arp.REQUEST and said.sender_ip != said.target_ip
-        if self.host_since is not None and asks and said.destination == arp.BROADCAST:
+        if self.host_since is not None and asks and said.destination in (arp.BROADCAST, HOST_MAC):
             self._answer(lan, sender, said, HOST_MAC)
+        if (
+            self.linux_proxy
+            and asks
+            and not is_unspecified(said.sender_ip)
+            and said.destination in (arp.BROADCAST, PROXY_MAC)
+        ):
+            self._answer(lan, sender, said, PROXY_MAC)
         if asks and (mac := self.foreign.get(said.target_ip)) and said.destination in (arp.BROADCAST, mac):
             self.at(self.foreign_delay_s, partial(self._answer, lan, sender, said, mac))
         switch = lan.switches[sender.side]

@@ -6,12 +6,13 @@ VIPRING_SCHEDULES and VIPRING_SEED are as in test_claims.py.
 import os
 from bisect import bisect_left
 from functools import partial
+from ipaddress import IPv4Interface
 
 import pytest
 
 from announcer.layer2.claims.hostpolls import POLLS_PER_S, SILENCE_S
 from announcer.layer2.wire import signed
-from announcer.layer2.wire.frame import BROADCAST
+from announcer.layer2.wire.frame import BROADCAST, is_unspecified
 from tests.seed import chosen_seed
 from tests.simulation.announcer.api import node_change
 from tests.simulation.announcer.faults import TAKEN_S, Trial
@@ -94,6 +95,24 @@ class Cluster(Trial):
             views = [node.ports[1].view] if up else []
             node.core.set_interfaces(views, now=self.segment.now)
             node.follow()
+
+    def narrow_subnets(self):
+        """The nodes' subnet no longer contains the Services' addresses."""
+        for node in self.nodes:
+            port = node.ports[1]
+            port.view = port.view._replace(addresses=(IPv4Interface(f"{port.view.addresses[0].ip}/24"),))
+        self._set_carriers(up=True)
+        self.run(1.0)
+
+    def harmful_probes(self):
+        """The frames for the first address that dhcpcd counts as conflicts."""
+        return [
+            frame
+            for _, _, frame in self.frames
+            if frame.target_ip == self.addresses[0].packed
+            and frame.destination == BROADCAST
+            and is_unspecified(frame.sender_ip)
+        ]
 
     def probe_owners(self):
         return [len(self.segment.probe_owners(address)) for address in self.addresses]
@@ -186,6 +205,41 @@ def test_the_count_of_silence_begins_again_after_a_restart_of_the_switch(nodes, 
     cluster.hold(None)
     cluster.run(TAKEN_S)
     assert cluster.probe_owners() == [1] * 2
+
+
+def test_a_host_in_the_nodes_subnet_gets_no_broadcast_from_the_unspecified_address():
+    cluster = Cluster().add(1, foreign=True)
+    cluster.old_host_fails_over()
+    cluster.run(70.0)
+    cluster.suffer("die", cluster.elected(), 5.0, then=15.0)
+    assert not cluster.ever_announced()
+    assert cluster.harmful_probes() == []
+
+
+def test_a_host_in_another_subnet_gets_one_broadcast_and_the_members_still_learn_of_the_wait():
+    cluster = Cluster()
+    cluster.narrow_subnets()
+    cluster.add(1, foreign=True)
+    cluster.hold(None)
+    cluster.run(2.0)
+    cluster.hold(OLD_MAC)
+    cluster.run(130.0)
+    assert len(cluster.harmful_probes()) == 1
+    cluster.suffer("die", cluster.elected(), 10.0)
+    assert len(cluster.harmful_probes()) == 2
+    assert not cluster.ever_announced()
+
+
+@pytest.mark.parametrize("foreign", [False, True])
+def test_linuxs_proxy_arp_neither_withholds_an_address_nor_hides_its_holder(foreign):
+    cluster = Cluster()
+    cluster.segment.linux_proxy = True
+    cluster.segment.foreign_delay_s = 0.04
+    cluster.add(3, foreign=foreign)
+    assert cluster.probe_owners() == [0 if foreign else 1] * 3
+    cluster.hold(None)
+    cluster.run(TAKEN_S)
+    assert cluster.probe_owners() == [1] * 3
 
 
 def test_the_wait_ends_when_a_speaker_replaces_the_program_on_its_node():

@@ -50,7 +50,7 @@ class Heard(Segment):
         if isinstance(said, Said) and isinstance(sender, Node) and said.target_ip[2] in THIRDS:
             if said.sender_ip == said.target_ip:
                 self.announced.setdefault(said.sender_ip)
-            elif (said.sender_ip, said.destination) == (bytes(4), arp.BROADCAST) and not _owns(sender, said):
+            elif said.destination == arp.BROADCAST and not _owns(sender, said):
                 self.asked.setdefault(said.target_ip)
         super().send(sender, frame, number)
 

@@ -99,22 +99,22 @@ def test_an_address_on_two_interfaces_stays_announced_when_one_fails(failed, oth
 
 
 @pytest.mark.parametrize(
-    ("state", "happen"),
+    ("state", "happen", "sender"),
     [
-        (State.ASKING, lambda _: None),
-        (State.HELD, lambda _: None),
-        (State.ANNOUNCING, lambda b: b.book.probe_at(VIP, OTHER_MAC, AUDIT)),
-        (State.ANNOUNCING, lambda b: b.book.hand_over(VIP, ANYONE, b.now)),
+        (State.ASKING, lambda _: None, ETH0.addresses[0].packed),
+        (State.HELD, lambda _: None, bytes(4)),
+        (State.ANNOUNCING, lambda b: b.book.probe_at(VIP, OTHER_MAC, AUDIT), bytes(4)),
+        (State.ANNOUNCING, lambda b: b.book.hand_over(VIP, ANYONE, b.now), bytes(4)),
     ],
 )
-def test_probes_are_anonymous_and_use_exactly_the_interfaces_of_the_address(state, happen):
+def test_probes_have_their_sender_and_use_exactly_the_interfaces_of_the_address(state, happen, sender):
     for names, indexes in ((), {2, 3}), (["eth1"], {3}):
         bench = TwoLinks()
         bench.neighbours.selection.confine(VIP, frozenset(names))
         happen(bench.enter(state))
         bench.watch(0.4)
         assert {probe.interface for probe in bench.probes()} == indexes
-        assert {probe.frame.sender_ip for probe in bench.probes()} == {bytes(4)}
+        assert {probe.frame.sender_ip for probe in bench.probes()} == {sender}
 
 
 def test_a_reply_to_the_first_link_probe_is_enough():
