@@ -1,14 +1,17 @@
-"""The interfaces by which service proxies are recognised."""
+"""The interfaces of service proxies. Each outlives its proxy until a reboot, so it does not prove that one runs."""
 
 import _socket as socket
+import fcntl
 import os
-from contextlib import suppress
+import struct
+from contextlib import closing, suppress
 from typing import Final
 
 IPVS: Final = "kube-ipvs0"
 CILIUM: Final = "cilium_host"
 CALICO_EBPF: Final = "bpfin.cali"
 """The interface that Calico's Felix creates in eBPF mode and deletes otherwise (calico felix/dataplane/linux)."""
+_SIOCGIFADDR: Final = 0x8915
 
 
 def exists(name: str) -> bool:
@@ -24,3 +27,15 @@ def index_of(name: str) -> int | None:
         with suppress(OSError):
             return socket.if_nametoindex(name)
     return None
+
+
+def has_ipv4_address(name: str) -> bool:
+    """Whether the node has this interface, with an IPv4 address. Raises OSError if no socket can be opened."""
+    if not exists(name):
+        return False
+    with closing(socket.socket(socket.AF_INET, socket.SOCK_DGRAM)) as asker:
+        try:
+            fcntl.ioctl(asker.fileno(), _SIOCGIFADDR, struct.pack("40s", name.encode()))
+        except OSError:
+            return False
+    return True

@@ -7,7 +7,7 @@ from contextlib import closing
 from functools import lru_cache
 from typing import Final, Literal, TypeAlias, get_args
 
-from announcer.host.proxylinks import IPVS, exists
+from announcer.host.proxylinks import IPVS, exists, has_ipv4_address
 from announcer.host.sysctls import read_short
 from announcer.relay.kernel.netlink import FAMILY, Netfilter
 from announcer.relay.kernel.nftables import has_chain, rules_of
@@ -18,6 +18,9 @@ _SearchedTable: TypeAlias = Literal["filter", "raw"]
 
 _SEARCHED_TABLES: Final = get_args(_SearchedTable)
 _LEGACY_TABLES: Final = {4: "/proc/net/ip_tables_names", 6: "/proc/net/ip6_tables_names"}
+_IPVS_SERVICES: Final = "/proc/net/ip_vs"
+_IPVS_HEADER_LINES: Final = 3
+"""See `ip_vs_info_seq_show` in Linux's net/netfilter/ipvs/ip_vs_ctl.c."""
 _LEVEL: Final = {4: socket.IPPROTO_IP, 6: socket.IPPROTO_IPV6}
 _GET_INFO: Final = 64
 _GET_ENTRIES: Final = 65
@@ -52,12 +55,20 @@ def proxy_mode(kernel: Netfilter, version: int) -> str | None:
 
 
 def uses_ipvs() -> bool:
-    """Whether kube-proxy runs in IPVS mode, or has done so since the node booted.
+    """Whether IPVS has Services of kube-proxy. Raises OSError.
 
-    This tests for kube-ipvs0, which exists before kube-proxy has added all Services. With many Services, a starting
-    speaker may therefore announce addresses that are not forwarded yet.
+    An empty kube-ipvs0 is only a leftover. Services that an earlier kube-proxy has left count, because IPVS would still
+    catch the relay's copies. They appear one by one, so a starting speaker may announce an address that is not
+    forwarded yet.
     """
-    return exists(IPVS)
+    if not exists(IPVS):
+        return False
+    if has_ipv4_address(IPVS):
+        return True
+    try:
+        return len(read_short(_IPVS_SERVICES).splitlines()) > _IPVS_HEADER_LINES
+    except FileNotFoundError:
+        return False
 
 
 def legacy_table_has(version: int, table: _SearchedTable, text: bytes, *, beside: str = "") -> bool:

@@ -8,7 +8,6 @@ import os
 from contextlib import suppress
 from typing import Final
 
-from announcer.host.proxylinks import CILIUM, exists
 from announcer.netlink import attributes
 from announcer.relay.kernel import conntrack
 from announcer.relay.kernel.netlink import Netfilter, Request
@@ -29,15 +28,19 @@ class ResetLimits:
         self._readable = True
         self._ask_at = -math.inf
 
-    def find(self, kernel: Netfilter, now: float) -> tuple[ResetLimit, ...]:
-        """Return the conditions that currently prevent some connection resets. Never raises."""
+    def find(self, kernel: Netfilter, now: float, *, has_cilium: bool) -> tuple[ResetLimit, ...]:
+        """Return the conditions that currently prevent some connection resets. Never raises.
+
+        Even beside kube-proxy, Cilium translates its Pods' ClusterIPs, and tunnels them past netfilter (cilium
+        bpf/bpf_lxc.c).
+        """
         if now >= self._ask_at or (not self._readable and os.path.exists(_MODULE)):
             self._readable = conntrack.is_readable(kernel)
             self._ask_at = now + CONNTRACK_PAUSE_S
         found = {
             ResetLimit.NO_CONNTRACK: not self._readable,
             ResetLimit.FLOWTABLE: _uses_flowtable(kernel),
-            ResetLimit.CILIUM: _has_cilium(),
+            ResetLimit.CILIUM: has_cilium,
         }
         return tuple(limit for limit, applies in found.items() if applies)
 
@@ -48,12 +51,3 @@ def _uses_flowtable(kernel: Netfilter) -> bool:
         flowtables = list(kernel.dump(Request(_GET_FLOWTABLE, 0)))
         return any(any(attributes(each)[_FLOWTABLE_USE]) for each in flowtables)
     return False
-
-
-def _has_cilium() -> bool:
-    """Whether Cilium runs on this node, so that connections of Pods may bypass conntrack.
-
-    Even beside kube-proxy, Cilium translates its Pods' ClusterIPs, and tunnels them past netfilter (cilium
-    bpf/bpf_lxc.c).
-    """
-    return exists(CILIUM)

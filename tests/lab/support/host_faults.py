@@ -9,6 +9,7 @@ from chaos import install
 from chaos.lab.network.awkward import run
 from tests.lab.support.doctor_faults import altered_speaker, dropping, fault, patched
 from tests.lab.support.doctor_lab import WEB
+from tests.lab.support.ebpf import loaded_program
 
 LAN = f"/apis/metallb.io/v1beta1/namespaces/{install.NAMESPACE}/l2advertisements/lan"
 
@@ -21,6 +22,20 @@ async def link(lab, node, name, peer):
         yield
     finally:
         await run(lab, node, ["ip", "link", "del", name])
+
+
+@asynccontextmanager
+async def ipvs_mode(lab, node, *, strict_arp=True):
+    """Only kube-proxy's interface, with a ClusterIP."""
+    await run(lab, node, ["sysctl", f"net.ipv4.conf.all.arp_ignore={int(strict_arp)}"])
+    try:
+        async with link(lab, node, "kube-ipvs0", "vethipvs"):
+            await run(lab, node, ["ip", "address", "add", "198.19.250.1/32", "dev", "kube-ipvs0"])
+            # The relay looks again after a change of a link or of the rules, but not of an address.
+            await run(lab, node, ["ip", "link", "set", "kube-ipvs0", "arp", "off"])
+            yield
+    finally:
+        await run(lab, node, ["sysctl", "net.ipv4.conf.all.arp_ignore=0"])
 
 
 def only_on(lab, interface):
@@ -74,30 +89,28 @@ async def source_filter(lab):
 
 @fault("OtherProxy", slow=10)
 async def calico_in_ebpf_mode(lab):
-    """Only its mark."""
-    async with link(lab, "n2", "bpfin.cali", "bpfout.cali"):
-        yield "node n2:", "Calico"
+    """Only its marks."""
+    with loaded_program("cali_tc_preambl"):
+        async with link(lab, "n2", "bpfin.cali", "bpfout.cali"):
+            yield "node n2:", "Calico"
 
 
 @fault("SecondChoiceOff", slow=10)
 async def ipvs_interface(lab):
-    """Only the interface."""
-    async with link(lab, "n2", "kube-ipvs0", "vethipvs"):
-        yield "node n2:", "IPVS"
+    async with ipvs_mode(lab, "n2"):
+        yield "node n2:", "IPVS", "kube-ipvs0"
 
 
 @fault("SecondChoiceOff", slow=20)
 async def ipvs_interface_beside_resets(lab):
     async with (
         altered_speaker(lab, "n2", lambda each: each["args"].append("--reset-connections")),
-        link(lab, "n2", "kube-ipvs0", "vethipvs"),
+        ipvs_mode(lab, "n2"),
     ):
         yield "node n2:", "IPVS", "cannot be reset"
 
 
 @fault("StrictArpOff")
 async def ipvs_interface_without_strict_arp(lab):
-    """Only the interface, with a ClusterIP."""
-    async with link(lab, "n2", "kube-ipvs0", "vethipvs"):
-        await run(lab, "n2", ["ip", "address", "add", "198.19.250.1/32", "dev", "kube-ipvs0"])
+    async with ipvs_mode(lab, "n2", strict_arp=False):
         yield "node n2:", "strictARP"

@@ -15,7 +15,7 @@ from announcer.child import privileges
 from announcer.host import watch
 from announcer.host.arp import answers_for_ipvs
 from announcer.relay import launch, table
-from announcer.relay.kernel import nftables
+from announcer.relay.kernel import kubeproxy, nftables
 from announcer.relay.messages import (
     Applied,
     Available,
@@ -221,6 +221,10 @@ _IPVS_MODE = (
     "*filter\n:KUBE-NODE-PORT - [0:0]\nCOMMIT\n"
     "*nat\n:KUBE-SERVICES - [0:0]\n-A PREROUTING -j KUBE-SERVICES\nCOMMIT\n"
 )
+_IPVS_HEADER = """IP Virtual Server version 1.2.1 (size=4096)
+Prot LocalAddress:Port Scheduler Flags
+  -> RemoteAddress:Port Forward Weight ActiveConn InActConn
+"""
 
 
 def commit_and_take_events(node: Node) -> list:
@@ -257,7 +261,23 @@ def kube_proxy_is_detected():
     a.proxy(a)
     assert commit_and_take_events(a) == [Available(version, "nftables") for version in VERSIONS]
     a.ip("link add kube-ipvs0 type bridge")
+    assert commit_and_take_events(a) == [], "an empty interface is a leftover"
+    a.ip("address add 198.19.250.1/32 dev kube-ipvs0")
     assert commit_and_take_events(a) == [Available(version, "ipvs") for version in VERSIONS]
+    a.ip("address flush dev kube-ipvs0")
+    assert commit_and_take_events(a) == [Available(version, "nftables") for version in VERSIONS]
+    # Most kernels that run this case lack IPVS, so a file stands in for its table.
+    with (
+        tempfile.NamedTemporaryFile("w") as services,
+        patch.object(kubeproxy, "_IPVS_SERVICES", services.name),
+        a.entered(),
+    ):
+        Path(services.name).write_text(_IPVS_HEADER)
+        assert not kubeproxy.uses_ipvs()
+        Path(services.name).write_text(
+            _IPVS_HEADER + "TCP  [2001:0002:0000:0000:0000:0000:0001:0001]:01BB rr \n"
+        )
+        assert kubeproxy.uses_ipvs()
 
 
 _ANTREA = """*raw
@@ -269,7 +289,8 @@ _PROXY_ALL = (
     "-A ANTREA-PREROUTING -m comment "
     '--comment "Antrea: do not track request packets destined to external IPs" -j ACCEPT\n'
 )
-_CILIUM = "0000000000000000 T _stext\n0000000000000000 t bpf_prog_0123456789abcdef_{}\t[bpf]\n"
+_ADD_CALICO = "link add bpfin.cali type veth peer name bpfout.cali"
+_PROGRAM = "0000000000000000 T _stext\n0000000000000000 t bpf_prog_0123456789abcdef_{}\t[bpf]\n"
 
 
 @case
@@ -303,19 +324,24 @@ def other_proxies_are_detected():
     a.nft("\n".join(f"flush chain {ip} antrea raw-prerouting-proxy-all" for ip in IP.values()))
     assert commit_and_take_events(a) == works
 
-    a.ip("link add bpfin.cali type veth peer name bpfout.cali")
-    commit_and_expect_no_relay(Reason.CALICO)
-    a.ip("link del bpfin.cali", "link add vxlan.calico type bridge")
-    assert commit_and_take_events(a) == works
-
     with tempfile.NamedTemporaryFile("w") as symbols:
         # This case has its own mount namespace.
         a.run("mount", "--bind", symbols.name, "/proc/kallsyms")
-        Path(symbols.name).write_text(_CILIUM.format("cil_sock4_post_bind"))
+        Path(symbols.name).write_text(_PROGRAM.format("cali_tc_preambl"))
+        a.ip(_ADD_CALICO)
+        commit_and_expect_no_relay(Reason.CALICO)
+        a.ip("link del bpfin.cali", "link add vxlan.calico type bridge")
+        assert commit_and_take_events(a) == works
+        Path(symbols.name).write_text(_PROGRAM.format("sd_devices"))
+        a.ip(_ADD_CALICO, "link add cilium_host type bridge")
+        assert commit_and_take_events(a) == [], "without their programs, the interfaces are leftovers"
+        a.ip("link del bpfin.cali", "link del cilium_host")
+
+        Path(symbols.name).write_text(_PROGRAM.format("cil_sock4_post_bind"))
         assert commit_and_take_events(a) == [], "that is the Cilium of another network namespace"
         a.ip("link add cilium_host type bridge")
         commit_and_expect_no_relay(Reason.CILIUM)
-        Path(symbols.name).write_text(_CILIUM.format("cil_sock4_connect"))
+        Path(symbols.name).write_text(_PROGRAM.format("cil_sock4_connect"))
         a.ip("link del cilium_host", "link add cilium_host type bridge")
         assert commit_and_take_events(a) == [
             each._replace(reset_limits=(ResetLimit.CILIUM,)) for each in works
@@ -332,15 +358,16 @@ def other_proxies_are_named_without_kube_proxy():
         return {(each.reason, "Cilium" in each.detail) for each in a.events}
 
     a.commit()
-    a.ip("link add bpfin.cali type veth peer name bpfout.cali")
-    assert commit_and_read_reasons() == {(Reason.CALICO, False)}
     with tempfile.NamedTemporaryFile("w") as symbols:
         a.run("mount", "--bind", symbols.name, "/proc/kallsyms")
+        a.ip(_ADD_CALICO)
+        assert commit_and_read_reasons() == {(Reason.CALICO, False)}, "the kernel hides the programs' names"
+        assert all("bpfin.cali" in event.detail for event in a.events)
         a.ip("link del bpfin.cali", "link add cilium_host type bridge")
         assert commit_and_read_reasons() == {(Reason.NO_KUBE_PROXY, True)}, (
             "the kernel hides the programs' names"
         )
-        Path(symbols.name).write_text(_CILIUM.format("cil_sock4_post_bind"))
+        Path(symbols.name).write_text(_PROGRAM.format("cil_sock4_post_bind"))
         a.ip("link del cilium_host", "link add cilium_host type bridge")
         assert commit_and_read_reasons() == {(Reason.CILIUM, False)}
 
@@ -391,7 +418,7 @@ def the_next_check_finds_what_nftables_does_not_count():
         ):
             a.run("iptables-legacy-restore", text=rules)
             assert run_checks() == [event]
-        a.ip("link add kube-ipvs0 type bridge")
+        a.ip("link add kube-ipvs0 type bridge", "address add 198.19.250.1/32 dev kube-ipvs0")
         assert run_checks() == [Available(version, "ipvs") for version in VERSIONS]
         a.ip("link del kube-ipvs0")
         assert run_checks() == [Available(version, "ipvs", proxy_missing=True) for version in VERSIONS]

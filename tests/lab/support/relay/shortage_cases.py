@@ -185,7 +185,8 @@ def kube_proxy_is_not_missed_for_lack_of_descriptors():
             assert changes(process.events)[-1].proxy_mode == mode
             with few_descriptors():
                 assert [type(event) for event in changes(process.run_checks(30))] == [ShortageChanged]
-        a.ip("link add kube-ipvs0 type bridge" if mode != "ipvs" else "link del kube-ipvs0")
+        if mode != "ipvs":
+            a.ip("link add kube-ipvs0 type bridge", "address add 198.19.250.1/32 dev kube-ipvs0")
 
 
 if __name__ == "__main__":

@@ -125,7 +125,7 @@ def a_node_with_the_interface_of_ipvs_spreads_nothing_but_keeps_connections():
     net.spread(local({a: 1, b: 1}))
     opened = net.open(20)
     assert nodes_of(opened) == {a, b}
-    a.ip("link add kube-ipvs0 type bridge")
+    a.ip("link add kube-ipvs0 type bridge", "address add 198.19.250.1/32 dev kube-ipvs0")
     a.commit()
     assert nodes_of(net.open(20)) == {a}
     assert all_work(opened)

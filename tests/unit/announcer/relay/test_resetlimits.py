@@ -1,6 +1,7 @@
 """How often conntrack is asked. tests/kernels has a real flowtable, and a kernel without the module."""
 
 import errno
+from functools import partial
 from types import SimpleNamespace
 
 from announcer.relay.messages import ResetLimit
@@ -11,17 +12,16 @@ def test_a_missing_module_is_asked_for_rarely_and_noticed_once_it_is_loaded(monk
     module = tmp_path / "module"
     asked = []
     monkeypatch.setattr(resetlimits, "_MODULE", str(module))
-    monkeypatch.setattr(resetlimits, "_has_cilium", lambda: False)
 
     def ask(request):
         asked.append(request)
         raise OSError(errno.ENOENT if module.exists() else errno.EINVAL, "")
 
     kernel = SimpleNamespace(ask=ask, dump=lambda _: [])
-    limits = resetlimits.ResetLimits()
+    find = partial(resetlimits.ResetLimits().find, kernel, has_cilium=False)
     pause = int(resetlimits.CONNTRACK_PAUSE_S)
-    assert {limits.find(kernel, now) for now in range(2 * pause - 10)} == {(ResetLimit.NO_CONNTRACK,)}
+    assert {find(now) for now in range(2 * pause - 10)} == {(ResetLimit.NO_CONNTRACK,)}
     assert len(asked) == 2
     module.mkdir()
-    assert {limits.find(kernel, now) for now in range(2 * pause - 10, 2 * pause)} == {()}
+    assert {find(now) for now in range(2 * pause - 10, 2 * pause)} == {()}
     assert len(asked) == 3
