@@ -21,6 +21,7 @@ import anyio
 import anyio.to_thread
 
 from bench.facts import ROOT
+from bench.interruption_series import WAITED_S
 from bench.series import SINGLE_RUN_S
 from chaos import install
 from chaos.errors import ChaosError
@@ -129,7 +130,6 @@ _PAUSE: Final = Case(
     name="pause",
     summary=f"the owner pauses for {_PAUSE_S:g} s",
     act=_pause_owner,
-    keeps_connections=False,
     pauses=True,
 )
 STEPS: Final = (
@@ -178,7 +178,7 @@ def _kept(case: Case, result: Result, figures: Figures) -> bool:
     if figures.mode != "requests":
         return not (case.keeps_connections and figures.failed)
     if result.power_lost:
-        within_s = KUBERNETES_NOTICES_S if figures.service == CLUSTER else SINGLE_RUN_S
+        within_s = KUBERNETES_NOTICES_S if figures.service == CLUSTER else WAITED_S
         return figures.last_failure_s <= within_s
     if case.pauses:
         return figures.last_failure_s <= _PAUSE_S + SINGLE_RUN_S

@@ -36,7 +36,10 @@ def spawn(
 
 
 def speaker_environment(node: str, address: str | IPv4Address, secret: Path) -> dict[str, str]:
-    """The variables of a speaker's Pod. `secret` is the directory with the file `secretkey`."""
+    """The variables of a speaker's Pod. `secret` is the directory with the file `secretkey`.
+
+    The takeover is quick, because these benches time the ring and the claims, mostly without a relay.
+    """
     return {
         "METALLB_NODE_NAME": node,
         "METALLB_HOST": str(address),
@@ -45,6 +48,7 @@ def speaker_environment(node: str, address: str | IPv4Address, secret: Path) -> 
         "METALLB_ML_NAMESPACE": install.NAMESPACE,
         "METALLB_ML_LABELS": ",".join(f"{key}={value}" for key, value in LABELS.items()),
         "METALLB_ML_SECRET_KEY_PATH": str(secret),
+        "VIPRING_QUICK_TAKEOVER": "true",
     }
 
 

@@ -18,6 +18,11 @@ _UNPROMISED: Final = (RELEASE, Variant(nodes=2), Variant(nodes=3, announce="bgp"
 """These variants have no limits, so their figures are only printed."""
 _PAUSES: Final = tuple(f"pause-{seconds}" for seconds in PAUSES_S)
 _DEATH: Final = ("power-cut",)
+_WITHOUT_RELAY: Final = (*(f"no-relay-{pause}" for pause in _PAUSES), "no-relay-power-cut")
+WAITED_S: Final = 5.0
+"""How long requests may fail where the takeover waits, because there is no relay."""
+_UNMARKED_S: Final = 5.0
+"""How long they may fail after the owner's return, until the reporter's marks are gone."""
 
 SHORT: Final[Mapping[str, Series]] = {
     "pauses": Series(MAIN, (*_PAUSES, *_DEATH)),
@@ -33,6 +38,8 @@ SERIES: Final[Mapping[str, Series]] = {
     "pauses-spread": Series(
         Variant(nodes=3, spread=True, family=Family.IPV6, proxy_mode="iptables"), (*_PAUSES, *_DEATH)
     ),
+    "no-relay": Series(Variant(nodes=3, relay="off", waits=True), _WITHOUT_RELAY),
+    "no-relay-reporter": Series(Variant(nodes=3, relay="off", waits=True, reporter=True), _WITHOUT_RELAY),
     "six": Series(Variant(nodes=6), _DEATH),
     "six-spread": Series(Variant(nodes=6, spread=True), _DEATH),
     "two": Series(_UNPROMISED[1], _DEATH),
@@ -44,7 +51,10 @@ def broken(variant: Variant, result: Result) -> list[str]:
     """The promises that one run broke."""
     if variant in _UNPROMISED:
         return []
-    found = broken_promises(CASES[result.case], result, recovery_s=single_run_s(variant))
+    recovery_s = WAITED_S if variant.waits else single_run_s(variant)
+    if variant.waits and variant.reporter and not result.power_lost:
+        recovery_s = max(PAUSES_S) + _UNMARKED_S
+    found = broken_promises(CASES[result.case], result, recovery_s=recovery_s)
     return [f"{result.case}: {promise}" for promise in found]
 
 

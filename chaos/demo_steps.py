@@ -17,6 +17,7 @@ from chaos.errors import ChaosError
 from chaos.instruments import probe_figures, running
 from chaos.kubectl import Kubectl
 from chaos.lab.plan import CLIENT, FAR_CLIENT, HostPlan
+from chaos.scenarios.acts.pods import speakers_rolled
 from chaos.scenarios.model import DETECTED_BY
 from chaos.stage import Say, Stage, until
 from chaos.status import Relay, member_table
@@ -102,6 +103,8 @@ class Demo:
             before = await self._show_owner(observer, held, self._stage.nodes)
             members_before = await self._show_ring(before, self._stage.nodes, held)
             relay = await self._show_relay()
+            if relay.state != "active":
+                await self._use_quick_takeover(observer, held, before)
             cut = await self._fail_over(observer, address, before, held=held, relay=relay)
             survivors = [node for node in self._stage.nodes if node != before]
             members_during = await self._show_ring(cut.owner_after, survivors, held)
@@ -248,6 +251,14 @@ class Demo:
             self._say(f"the relay is {relay.state}: {relay.reason}")
             self._say("  what follows is what clients see without the relay")
         return relay
+
+    async def _use_quick_takeover(self, observer: running.Observer, held: str, owner: str) -> None:
+        """Replace the speakers by ones with --quick-takeover, and wait until `owner` has the address again."""
+        self._say("without the relay a takeover waits for up to 5 s, so the demo turns on --quick-takeover")
+        await self._kubectl.apply("vipring-quick-takeover.yaml", install.vipring(["--quick-takeover"]))
+        await speakers_rolled(self._stage)
+        await self._stage.ring_is(self._stage.nodes, 60)
+        await self._show_owner(observer, held, self._stage.nodes, wanted=owner)
 
     def _leaves_out(self, relay: Relay) -> bool:
         """Recent kernels refuse the relay's rules in a user namespace. No cluster runs in one, so that is not shown."""

@@ -240,6 +240,7 @@ def ring_status(state: SpeakerState, *, brief: bool = False) -> RingStatus:
         loss_percent=diagnostics.loss_percent,
         round_trip_ms=diagnostics.round_trip_ms,
         gateway=str(state.gateway_path(state.last_iteration) or ""),
+        takeovers_wait=state.ring.own.unrelayed or (),
     )
 
 

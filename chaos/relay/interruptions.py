@@ -25,6 +25,8 @@ LONG_GRACE_S: Final = 30
 _MOVE_AFTER_S: Final = 20
 _LONG_PAUSE_S: Final = 10
 """Long enough for the resets, and for the clients to reconnect through the next owner."""
+_AFTER_RETURN_S: Final = 9
+"""Without the relay, an owner that has returned keeps its addresses for up to 7.5 s. A wrong move could follow then."""
 _ROUNDS: Final = 10
 _SWITCH_S: Final = 10
 _AFTERMATH_S: Final = 19
@@ -74,6 +76,24 @@ def _pause(name: str, seconds: int, move_after_s: int = _MOVE_AFTER_S) -> Case:
         clients=_WITH_REQUESTS,
         pauses=True,
         # TCP doubles its wait before each retransmission.
+        hang_s=2 * seconds + 10,
+    )
+
+
+def _pause_without_relay(seconds: int) -> Case:
+    async def act(site: Site) -> float:
+        site.patient = True
+        began = await site.lab.pause(site.owner, seconds)
+        await _recovered(site, _AFTER_RETURN_S)
+        return began
+
+    return Case(
+        name=f"no-relay-pause-{seconds}",
+        summary=f"the owner pauses for {seconds} s; for --relay=off --waits",
+        setting=_never_silent,
+        act=act,
+        clients=_WITH_REQUESTS,
+        pauses=True,
         hang_s=2 * seconds + 10,
     )
 
@@ -144,6 +164,14 @@ _POWER_CUT: Final = Case(
 _ALL: Final = (
     _pause("pause", 2, move_after_s=2),
     *(_pause(f"pause-{seconds}", seconds) for seconds in (*PAUSES_S, 20)),
+    *map(_pause_without_relay, PAUSES_S),
+    Case(
+        name="no-relay-power-cut",
+        summary="the owner loses power; for --relay=off --waits",
+        setting=_never_silent,
+        act=owner_dies,
+        clients=(("requests", LOCAL),),
+    ),
     Case(
         name="old-ports",
         summary=f"the owner pauses for {_LONG_PAUSE_S} s, and its clients reconnect from their old ports",

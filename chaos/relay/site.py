@@ -92,6 +92,8 @@ class Variant:
     """The speakers' --reset-idle-clients."""
     arp_limit: int | None = None
     """The speakers' --arp-limit."""
+    waits: bool = False
+    """With `relay="off"`, takeovers wait as they do by default. Otherwise such speakers get --quick-takeover."""
 
     @override
     def __str__(self) -> str:
@@ -102,6 +104,7 @@ class Variant:
         more += f"-{self.speakers}" * (self.speakers != "default")
         more += f"-grace-{self.grace_s}" * bool(self.grace_s)
         more += f"-arp-{self.arp_limit}" * bool(self.arp_limit)
+        more += "-waits" * self.waits
         more += "-no-lists" * (not self.client_lists)
         return f"{self.announce}-{self.family}-{self.proxy_mode}-{self.relay}{more}"
 
@@ -118,6 +121,7 @@ class Variant:
         return [
             *["--reset-connections"] * self.reporter,
             *["--relay=off"] * (self.relay == "off"),
+            *["--quick-takeover"] * (self.relay == "off" and not self.waits),
             *["--failure-detection=quick"] * (self.speakers == "quick"),
             *[f"--connection-grace-period={self.grace_s}s"] * bool(self.grace_s),
             *[f"--arp-limit={self.arp_limit}"] * bool(self.arp_limit),
@@ -533,10 +537,14 @@ def pod_object(name: str, node: str, variant: Variant, namespace: str = "default
         # Our own image is the one with Python that the nodes have.
         source = Path(backend.__file__).read_text(encoding="utf-8")
         container |= {"image": install.image_name(), "command": ["python", "-I", "-S", "-c", source]}
+    labels = {"app": "backend"}
+    if variant.waits:
+        # The reporter would spare a Pod without a controller, but its marks must be seen not to end the wait.
+        labels["vipring.io/mark-unready"] = "true"
     return {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": {"name": name, "namespace": namespace, "labels": {"app": "backend"}},
+        "metadata": {"name": name, "namespace": namespace, "labels": labels},
         "spec": {"nodeName": node, "containers": [container]},
     }
 

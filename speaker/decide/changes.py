@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from cluster.address import Address
+from speaker.decide.takeovers import Kept
 
 
 class ServiceAddress(NamedTuple):
@@ -45,6 +46,8 @@ class OwnerChange:
     previous: str | None
     reason: str
     owned_before: bool
+    waited: bool = False
+    """Whether the move has waited for `previous`, because no relay keeps the connections."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +69,8 @@ class Decisions:
     """Whether this node's BGP peers or next hops may have changed."""
     services: tuple[str, ...] = ()
     """The keys of the Services that were evaluated, including deleted ones and those that nothing advertises."""
+    kept: tuple[Kept, ...] = ()
+    """The addresses whose move has begun to wait."""
 
     def by(self, protocol: str) -> Decisions:
         """Return a copy in which `table`, `offered` and `withdrawn` are limited to one protocol."""

@@ -15,6 +15,8 @@ They hold this node's announcements, its other events, others' announcements, me
 Each name is also a query parameter of /journal. Its value is the number of the first entry wanted, or OFF for none.
 """
 OFF: Final = "off"
+NO_RELAY: Final = "noRelay"
+"""The code in `AddressEntry.waited` for a move that has waited for its silent owner (speaker/decide/takeovers.py)."""
 
 
 class AddressEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaults=True, gc=False):

@@ -314,6 +314,8 @@ class PodWorker:
             host_ips=self._host.ips,
             api=(str(API_ADDRESS), API_PORT),
         )
+        if self._host.settings.quick_takeover:
+            variables.setdefault("VIPRING_QUICK_TAKEOVER", "true")
         context = container.security_context
         command = image.command(
             [expand(word, variables) for word in container.command],

@@ -32,7 +32,9 @@ AGREES_MS = 100.0
 `python -m tests.lab.support.drill_lab 10` measures how well they agree.
 """
 RATE = 250.0
-SETTINGS = LabSettings(relay=True, restart_s=1.0, restart_backoff_s=1.0, restart_backoff_max_s=1.0)
+SETTINGS = LabSettings(
+    relay=True, quick_takeover=True, restart_s=1.0, restart_backoff_s=1.0, restart_backoff_max_s=1.0
+)
 """A killed container is started again after a second, as in a real cluster."""
 
 

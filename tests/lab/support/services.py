@@ -18,7 +18,12 @@ from chaos.lab.settings import LabSettings
 T = TypeVar("T")
 
 SETTINGS = LabSettings(
-    heartbeat_s=1.0, node_grace_s=4.0, eviction_s=1000.0, restart_backoff_s=1.0, volume_sync_s=1.0
+    heartbeat_s=1.0,
+    node_grace_s=4.0,
+    eviction_s=1000.0,
+    restart_backoff_s=1.0,
+    volume_sync_s=1.0,
+    quick_takeover=True,
 )
 PODS = "/api/v1/namespaces/default/pods"
 SOON_S = 20.0

@@ -32,6 +32,7 @@ UNUSUAL = {
     "--connection-grace-period": "12s",
     "--reset-idle-clients": "false",
     "--yield-on-loss": "false",
+    "--quick-takeover": "true",
 }
 """A value that is not the default, for each flag that does not take any name."""
 NAMED = [
