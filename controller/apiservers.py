@@ -8,6 +8,7 @@ from typing import Final
 import msgspec
 
 from cluster.address import parsed
+from cluster.annotations import CONTROL_PLANE
 from cluster.objects import (
     SERVICE_NAME,
     Endpoint,
@@ -20,7 +21,6 @@ from cluster.objects import (
 
 API_PORT_NAME: Final = "https"
 """The name of the API servers' port, in `default/kubernetes` and in the chart's Service."""
-CONTROL_PLANE: Final = "node-role.kubernetes.io/control-plane"
 _READY: Final = EndpointConditions(ready=True)
 _STOPPED: Final = EndpointConditions(ready=False, serving=True, terminating=True)
 """The conditions of a control-plane node whose API server is not listed in `default/kubernetes`.

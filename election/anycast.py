@@ -28,8 +28,9 @@ class Answer(NamedTuple):
 def announces(election: Election, service: ServiceView, address: Address) -> Callable[[str], Answer]:
     """Return a function that decides whether a given node announces an anycast (BGP) address for this Service.
 
-    The node's speaker need not be a ring member. A node in maintenance, or with only terminating endpoints, does not
-    announce if a node in a better state can. If the node has a BGP peer, that better node must have a peer too.
+    The node's speaker need not be a ring member. A node in maintenance, of last resort, or with only terminating
+    endpoints does not announce if a node in a better state can. If the node has a BGP peer, that better node must have
+    a peer too.
 
     A node that is merely cordoned keeps announcing, as a backup route, in case the others' BGP sessions are down.
     """
@@ -71,7 +72,12 @@ def _answer(
         own = rank(node)
         return own > 0 and any(rank(other) < own for other in others)
 
-    if not outranked(without_cordon):
+    if not outranked(without_cordon if election.cordoned(node) else penalty):
         return Answer(None, depends=True, backup=outranked(penalty))
-    reason = Reason.NO_READY_ENDPOINT if node in rule.ending else Reason.NODE_IN_MAINTENANCE
+    if node in rule.ending:
+        reason = Reason.NO_READY_ENDPOINT
+    elif node in election.last_resorts:
+        reason = Reason.NODE_EXCLUDED
+    else:
+        reason = Reason.NODE_IN_MAINTENANCE
     return Answer(reason, depends=True)

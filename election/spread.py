@@ -146,15 +146,23 @@ def weights(
     eligible: Container[str],
     maintenance: Container[str],
     cordoned: Container[str] = (),
+    last_resorts: Container[str] = (),
 ) -> dict[str, int]:
     """Choose which of `nodes` get new connections, and return the weight (number of endpoints) of each.
 
     Of the nodes with a serving endpoint, those in the best state are chosen. The criteria, most important first: the
     node is `eligible` to announce addresses (unlike one that has just booted), it has a ready endpoint, and it is not
-    in `maintenance`. Among nodes in maintenance, those that are merely `cordoned` are preferred.
+    in `maintenance`. Among nodes in maintenance, those that are merely `cordoned` are preferred. Among otherwise equal
+    nodes, the `last_resorts` come last.
     """
     ranks = {
-        pod: (pod.node not in eligible, not pod.ready, pod.node in maintenance, pod.node not in cordoned)
+        pod: (
+            pod.node not in eligible,
+            not pod.ready,
+            pod.node in maintenance,
+            pod.node not in cordoned,
+            pod.node in last_resorts,
+        )
         for pod in rule.among(nodes)
         if pod.serving
     }

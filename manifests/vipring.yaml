@@ -266,7 +266,7 @@ spec:
         image: registry.invalid/vipring:v0.11.0
         imagePullPolicy: IfNotPresent
         # kubeadm labels its control-plane nodes exclude-from-external-load-balancers; the last flag lets them announce.
-        args: [speaker, --port=7472, --config=config, --ignore-exclude-lb]
+        args: [speaker, --port=7472, --config=config, --ignore-exclude-lb=control-plane]
         env:
         - name: METALLB_NODE_NAME
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}

@@ -25,7 +25,7 @@ from chaos.lab.kubelet.config import CNI_PROGRAMS
 from chaos.lab.kubernetes.plane import ControlPlane
 from chaos.lab.kubernetes.programs import KUBERNETES, program, tool
 from chaos.lab.plan import API_PORT
-from controller.apiservers import CONTROL_PLANE
+from cluster.annotations import CONTROL_PLANE
 
 NODE: Final = str(yard.API)
 """The server's own address."""

@@ -27,8 +27,8 @@ from chaos.lab.tools import run_tool
 from chaos.stage import until
 from chaos.website import clients
 from chaos.website.site import keep_logs
+from cluster.annotations import CONTROL_PLANE
 from cluster.api.client import ApiClient
-from controller.apiservers import CONTROL_PLANE
 
 SERVERS: Final = ("n1", "n2", "n3")
 OWNER, SUCCESSOR, _ = SERVERS

@@ -48,7 +48,7 @@ def test_the_two_charts_differ_in_name_and_two_defaults(helm: Helm, chart: Path,
     other = helm.package("vipring", tmp_path)
     names = [yaml.safe_load(helm("show", "chart", each))["name"] for each in (chart, other)]
     assert names == ["metallb", "vipring"]
-    for ignores, port, default_of in ((False, 9120, chart), (True, 0, other)):
+    for ignores, port, default_of in ((False, 9120, chart), ("control-plane", 0, other)):
         values = {"speaker": {"ignoreExcludeLB": ignores}, "prometheus": {"secureMetricsPort": port}}
         chosen = helm("template", "metallb", CHART, values=values)
         assert objects(helm("template", "metallb", default_of)) == objects(chosen)

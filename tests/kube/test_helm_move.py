@@ -137,6 +137,8 @@ async def test_upgrade_and_rollback_with_layer_2_and_bgp(version):
     metallb = Installation(15, True, "native", "lb", IGNORING)
     async with there_and_back(metallb, partial(HelmUser, version), ("frr",)) as user, user.watch_next_hops(3):
         await user.upgrade()
+        # The labelled worker announced under MetalLB, so the next upgrade must not apply the chart's default either.
+        assert "--ignore-exclude-lb=true" in await user.helm("upgrade", "metallb", CHART, "--dry-run=server")
         await user.roll_back()
 
 

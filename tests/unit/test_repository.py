@@ -63,6 +63,7 @@ def test_control_plane_nodes_of_kubeadm_announce() -> None:
     assert isinstance(containers, list)
     options = parse_speaker([*containers[0]["args"][1:], "--insecure-ring"], {"METALLB_NODE_NAME": "n1"})
     assert options.ignore_exclude_lb
+    assert options.workers_last
 
 
 def test_controller_is_not_root() -> None:

@@ -137,7 +137,7 @@ def plan(
         typer.Option(
             "--ignore-exclude-lb",
             help="Let nodes labelled exclude-from-external-load-balancers announce addresses, "
-            "as manifests/vipring.yaml does.",
+            "as the speakers' flag of this name does.",
         ),
     ] = False,
     as_json: Json = False,

@@ -9,7 +9,7 @@ resources:
 # Keep your own patches too.
 patches:
 # Nodes with the label node.kubernetes.io/exclude-from-external-load-balancers announce nothing, as with MetalLB 0.14 and later.
-# Leave this patch out if you ran 0.13, or passed --ignore-exclude-lb.
+# Write `true` instead if you ran 0.13, or passed --ignore-exclude-lb.
 - target: {kind: DaemonSet, name: speaker}
   patch: |
     - op: add

@@ -106,6 +106,7 @@ class SpreadPlanner:
         self._eligible = frozenset[str]()
         self._maintenance = frozenset[str]()
         self._cordoned = frozenset[str]()
+        self._last_resorts = frozenset[str]()
         self._proven: Mapping[Link, Mapping[str, bytes]] = {}
         self._neighbours: dict[tuple[Link, str], NeighbourNumber] = {}
         self._number_cycle = cycle(range(1, 2**HOP_BITS))
@@ -137,13 +138,19 @@ class SpreadPlanner:
             self.set_address(next(iter(self._lingering)), (), None)
 
     def set_nodes(
-        self, eligible: frozenset[str], maintenance: frozenset[str], cordoned: frozenset[str] = frozenset()
+        self,
+        eligible: frozenset[str],
+        maintenance: frozenset[str],
+        cordoned: frozenset[str] = frozenset(),
+        last_resorts: frozenset[str] = frozenset(),
     ) -> None:
-        """Set the nodes that may get new connections, those in maintenance, and which of these are only cordoned."""
-        if (eligible, maintenance, cordoned) != (self._eligible, self._maintenance, self._cordoned):
+        """Set the nodes that may get new connections, and those that rank lower for it, as `spread.weights` says."""
+        before = (self._eligible, self._maintenance, self._cordoned, self._last_resorts)
+        if (eligible, maintenance, cordoned, last_resorts) != before:
             self._eligible = eligible
             self._maintenance = maintenance
             self._cordoned = cordoned
+            self._last_resorts = last_resorts
             self._queue_maps()
 
     def set_proven(self, proven: Mapping[Link, Mapping[str, bytes]]) -> None:
@@ -484,7 +491,10 @@ class SpreadPlanner:
         # If no node may take new connections, use those that may have open ones, so that their packets are still
         # relayed.
         weights = (
-            spread.weights(wanted.rule, nodes, self._eligible, self._maintenance, self._cordoned) or holders
+            spread.weights(
+                wanted.rule, nodes, self._eligible, self._maintenance, self._cordoned, self._last_resorts
+            )
+            or holders
         )
         numbers = {node: self._neighbours[link, node].number for node in holders if node != self._node}
         return _Inputs(weights, holders, numbers)

@@ -16,7 +16,7 @@ from tests.unit.speaker.ring.builders import METALLB, OURS, pod
 METAS = (
     b"",
     our_meta(),
-    our_meta(heeds_cordon=True, gave_up=True),
+    our_meta(heeds_cordon=True, workers_last=True, gave_up=True),
     our_meta(lossy=True, lossy_peer=7),
     our_meta(eligible=False, order="v0.9", waiting=True, label_inherited=True),
     our_meta(order="v0.9", order_given=True, ignores_label=True),
@@ -57,7 +57,7 @@ def test_the_table_and_the_mode_do_not_depend_on_the_history():
         speakers.set_members(table.metas, table.take_changed())
         flags = {
             key: rng.random() < 0.5
-            for key in ("ignores_label", "always_ignores", "inherited", "heeds_cordon")
+            for key in ("ignores_label", "always_ignores", "inherited", "heeds_cordon", "workers_last")
         }
         flags |= {"flag": rng.choice([None, *Order]), "before": rng.choice(list(Order))}
         metas = {each.name: Meta.decode(each.meta) for each in views.values() if each.state.present}

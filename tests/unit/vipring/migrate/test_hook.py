@@ -6,7 +6,7 @@ from copy import deepcopy
 import pytest
 from typer.testing import CliRunner
 
-from speaker.decide.views import EXCLUDE_LABEL
+from cluster.annotations import CONTROL_PLANE, EXCLUDE_LABEL
 from tests.unit.vipring.migrate.installations import Bitnami, Installation, thing
 from tests.unit.vipring.migrate.paper import SHIPPED, Paper
 from vipring.cli import app
@@ -112,6 +112,16 @@ def test_a_value_that_would_change_the_speakers_is_named(minor, mode, argument, 
 
     paper.objects[paper.speaker.ref] = chart_for(paper).daemon_set
     assert not prepare(paper.objects, chart, "").refusals, "after the move any value may change"
+
+
+def test_the_charts_default_is_refused_only_if_a_labelled_worker_would_lose_its_addresses():
+    paper = released(13)
+    chart = chart_for(paper, "--ignore-exclude-lb=control-plane")
+    metadata = paper.objects[Ref("Node", "", "n2")]["metadata"]
+    metadata["labels"] = {EXCLUDE_LABEL: "", CONTROL_PLANE: ""}
+    assert not prepare(paper.objects, chart, "").refusals
+    metadata["labels"] = {EXCLUDE_LABEL: ""}
+    assert "set speaker.ignoreExcludeLB=true, as" in refusal(paper, chart)
 
 
 def test_another_secret_name_or_selector_is_refused():

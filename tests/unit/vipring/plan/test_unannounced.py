@@ -7,6 +7,7 @@ import yaml
 from typer.testing import CliRunner
 
 from chaos import install
+from cluster.annotations import EXCLUDE_LABEL
 from cluster.config.resources.kinds import POOL
 from tests.resources import bgp, l2, peer, pool
 from tests.unit.vipring.fakeapi import FakePod, fake_api
@@ -221,6 +222,23 @@ def test_the_owner_needs_one_of_the_advertised_interfaces(interfaces, problem):
     result = plan(objects, observe=lambda: Observed(interfaces={"n1": {"eth0"}, "n2": {"eth0"}}))
     assert (result.allocations["default/web"].problem or None) == problem
     assert bool(result.unannounced) is bool(problem)
+
+
+@pytest.mark.parametrize(("other", "moves"), [("control-plane", True), ("true", False)])
+def test_a_labelled_worker_ranks_last_if_all_speakers_have_the_flag(other, moves):
+    def owner(nodes):
+        pods = [
+            pod("speaker", name, f"--ignore-exclude-lb={value}")
+            for name, value in (("n1", "control-plane"), ("n2", other))
+        ]
+        objects = load([("a.yaml", yaml.safe_dump_all([*nodes, WEB, READY, *pods, pool(), l2()]))])
+        (planned,) = plan(objects).owners.values()
+        return planned.node
+
+    usual = owner(NODES)
+    labelled = {"name": usual, "labels": {EXCLUDE_LABEL: ""}}
+    nodes = [{**node, "metadata": labelled} if node["metadata"]["name"] == usual else node for node in NODES]
+    assert (owner(nodes) != usual) is moves
 
 
 def test_a_lossy_node_keeps_only_what_cannot_work_without_it():
