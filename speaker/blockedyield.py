@@ -7,8 +7,10 @@ from dataclasses import replace
 from typing_extensions import override
 
 from cluster.address import Address
+from cluster.config.model import Layer2Advertisement, Pool
+from speaker.decide.advertisements import matching
 from speaker.ring.ownmetadata import YieldCause
-from speaker.ring.yielding import Yielding, pool_hash
+from speaker.ring.yielding import BlockedPool, Yielding, pool_hash
 from speaker.state import SpeakerState
 from speaker.yielder import Yielder
 
@@ -39,7 +41,8 @@ class BlockedYield(Yielder):
             self._inputs = inputs
             yielding.set_members(ring.table)
         yielding.tick(decider.election, now)
-        ring.give_up(YieldCause.BLOCKED, yielding.lost, replace(ring.own, segments=yielding.segments))
+        own = replace(ring.own, segments=yielding.segments, without_interface=yielding.without_interface)
+        ring.give_up(YieldCause.BLOCKED, yielding.lost, own)
 
     def _read_blocked(self) -> None:
         reports = [responder.blocked() for responder in self._state.responders]
@@ -47,8 +50,30 @@ class BlockedYield(Yielder):
         if revision == self._blocked_revision:
             return
         self._blocked_revision = revision
-        blocked: dict[bytes, list[Address]] = {}
+        missing = {address for report in reports for address in report.missing}
+        groups: dict[tuple[bytes, bytes], list[Address]] = {}
         for address in (address for report in reports for address in report.addresses):
             if (pool := self._state.decider.pool_of(address)) is not None:
-                blocked.setdefault(pool_hash(pool.name, address.version), []).append(address)
-        self._yielding.set_blocked(blocked)
+                part = self._part_of(pool, address) if address in missing else pool.name
+                hashes = pool_hash(part, address.version), pool_hash(pool.name, address.version)
+                groups.setdefault(hashes, []).append(address)
+        self._yielding.set_blocked(
+            {key: BlockedPool(addresses, missing, whole) for (key, whole), addresses in groups.items()}
+        )
+
+    def _part_of(self, pool: Pool, address: Address) -> str:
+        """Return a name, equal on all nodes, for the addresses of a pool that need the same interfaces as this one.
+
+        With `serviceSelectors`, a node that lacks the interface of one Service may still take over another.
+        """
+        decider = self._state.decider
+        if not any(advertisement.service_selectors for advertisement in pool.advertisements):
+            return pool.name
+        names = {
+            name
+            for key in decider.users(address)
+            for advertisement in matching(pool, decider.services.get(key))
+            if isinstance(advertisement, Layer2Advertisement)
+            for name in advertisement.interfaces
+        }
+        return "/".join([pool.name, *sorted(names)])

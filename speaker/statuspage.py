@@ -89,7 +89,13 @@ class StatusPage:
                 wires = [advertiser.status(address, state.wall) for advertiser in advertisers]
                 if decider.is_elected(address):
                     vip = vip_status(
-                        address, decider, wires, state.wall, state.ring.is_lossy, state.ring.api_yielded
+                        address,
+                        decider,
+                        wires,
+                        state.wall,
+                        state.ring.is_lossy,
+                        state.ring.api_yielded,
+                        state.ring.without_interface,
                     )
                     self._vips.append(briefly(vip) if self._view else vip)
                     self._note_gaps(address, vip)
@@ -272,8 +278,9 @@ def member_status(state: SpeakerState, view: MemberView) -> MemberStatus:
     # Show no failed links for a member that waits for its service proxy or Pod network, or loses packets. It uses
     # `meta.lost` to give up addresses although its links are up.
     lost: list[Network] = []
+    without_interface = meta.without_interface if meta is not None and view.state.present else frozenset()
     if meta is not None and view.state.present and not (meta.waiting or meta.lossy):
-        lost = [prefix for prefix in meta.lost if prefix not in meta.api_yielded]
+        lost = [prefix for prefix in meta.lost if prefix not in without_interface.union(meta.api_yielded)]
     event, moment = state.last_events.get(view.name, ("", None))
     return MemberStatus(
         name=view.name,
@@ -289,5 +296,6 @@ def member_status(state: SpeakerState, view: MemberView) -> MemberStatus:
         last_event=event,
         last_event_at=state.wall(moment) if moment is not None else "",
         lost=tuple(map(str, lost)),
+        without_interface=tuple(sorted(map(str, without_interface))),
         yields_for_loss=state.ring.is_lossy(view.name),
     )

@@ -329,12 +329,20 @@ class Config:
     source: Source = "configmap"
     ignored: tuple[str, ...] = ()
     host_bits: tuple[str, ...] = ()
+    names_interfaces: bool = field(init=False, repr=False, compare=False)
+    """Whether some L2Advertisement restricts its addresses to certain interfaces."""
     _homes: Lookup[Pool] = field(init=False, repr=False, compare=False)
 
     def __post_init__(self) -> None:
-        """Sort the networks of all pools, for `pool_of`."""
+        """Sort the networks of all pools for `pool_of`, and derive `names_interfaces`."""
         homes = Lookup((network, pool) for pool in self.pools for network in pool.networks)
         object.__setattr__(self, "_homes", homes)
+        names_interfaces = any(
+            isinstance(advertisement, Layer2Advertisement) and advertisement.interfaces
+            for pool in self.pools
+            for advertisement in pool.advertisements
+        )
+        object.__setattr__(self, "names_interfaces", names_interfaces)
 
     def pool(self, name: str) -> Pool | None:
         """The pool of that name."""

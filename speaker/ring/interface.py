@@ -90,6 +90,11 @@ class SpeakerRing(ABC):
         meta = self.own if name == self._node else self.table.metas.get(name)
         return meta.api_yielded if meta is not None else ()
 
+    def without_interface(self, name: str) -> frozenset[Network]:
+        """The prefixes that a member gives up for lack of the named interfaces. That may be this speaker."""
+        meta = self.own if name == self._node else self.table.metas.get(name)
+        return meta.without_interface if meta is not None else frozenset()
+
     @property
     @abstractmethod
     def advertised_meta(self) -> Meta:

@@ -9,16 +9,15 @@ from typing import Final, NamedTuple
 
 from cluster.address import Address, Network
 from cluster.config.lookup import Lookup
-from cluster.config.model import Layer2Advertisement
 from cluster.text import few, shown
 from speaker.bgp.plan import BgpPlan, NodeSession, planned_bgp
-from speaker.decide.advertisements import interfaces_of
 from speaker.decide.decider import Decider
 from speaker.decide.diagnosis import Diagnosis, address_problem, parse, pooled_addresses
 from speaker.decide.obstacles import obstacle
 from speaker.decide.protocols import BGP, LAYER2
 from speaker.status import ESTABLISHED, SpeakerStatus
 from vipring.health.wording.subnets import USUAL_LENGTH, subnets_of, without_layer2
+from vipring.plan.missinginterfaces import lacks_interfaces
 from vipring.plan.objectfiles import Objects
 
 NO_SESSION: Final = "noSession"
@@ -67,6 +66,16 @@ def observed(statuses: Collection[SpeakerStatus], unanswered: Collection[str], *
     return Observed(down, subnets_of(statuses), tuple(remarks), interfaces)
 
 
+def observe_if_needed(decider: Decider, observe: Callable[[], Observed]) -> Observed:
+    """Query the running speakers with `observe`, but only if advertisements use BGP or name interfaces."""
+    config = decider.config
+    if config is not None and (
+        config.names_interfaces or any(pool.bgp_advertisements for pool in config.pools)
+    ):
+        return observe()
+    return Observed()
+
+
 class Announced(NamedTuple):
     """The planned BGP routes, and the Services and addresses that would not be announced.
 
@@ -83,23 +92,16 @@ class Announced(NamedTuple):
 def announced(
     decider: Decider,
     objects: Objects,
-    observe: Callable[[], Observed],
+    seen: Observed,
     *,
     nodes_known: bool,
     only_controller: bool,
 ) -> Announced:
     """Derive the BGP routes and the unannounced addresses from the speakers' decisions.
 
-    `observe` queries the running speakers. Messages on unannounced addresses are produced only if the cluster's nodes
+    `seen` is what the running speakers report. Messages on unannounced addresses are produced only if the nodes
     are known (`nodes_known`). `only_controller` means that vipring is installed without speakers.
     """
-    pools = decider.config.pools if decider.config is not None else ()
-    confined = any(
-        isinstance(each, Layer2Advertisement) and each.interfaces
-        for pool in pools
-        for each in pool.advertisements
-    )
-    seen = observe() if confined or any(pool.bgp_advertisements for pool in pools) else Observed()
     bgp = planned_bgp(decider, seen.down)
     keys = sorted(key for key, each in objects.services.items() if each.spec.type == "LoadBalancer")
     diagnoses = {key: decider.diagnose(key) for key in keys}
@@ -156,9 +158,10 @@ def _problems(
         if problem is None and address not in routed:
             if owner is None:
                 problem = NO_SESSION
-            elif owner in seen.interfaces:
-                named = interfaces_of(decider.advertised(address, owner))
-                problem = NO_INTERFACE if named and named.isdisjoint(seen.interfaces[owner]) else None
+            elif owner in seen.interfaces and lacks_interfaces(
+                decider, address, owner, seen.interfaces[owner]
+            ):
+                problem = NO_INTERFACE
         found[address] = problem
     return found
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from cluster.objects import Node, ObjectMeta
 from election.order import Order
 from speaker.decide.decider import Decider
-from speaker.layer2.interfaces import InterfaceRestrictions
+from speaker.layer2.interfaces import REPORT_AFTER_S, InterfaceRestrictions
 from speaker.options import SpeakerOptions
 from speaker.statusobjects import bgp_report, layer2_report, node_label
 from speaker.watches import KubernetesWatches
@@ -177,9 +177,15 @@ def test_the_responder_and_the_service_are_told_of_interfaces_once():
     confined = InterfaceRestrictions(decider)
     assert confined.update([VIP]) == {frozenset({"eth1"}): [VIP]}
     assert confined.update([VIP]) == {}
-    assert confined.update_stranded(["eth1"]) == set()
-    assert confined.update_stranded(["eth0"]) == {VIP}
-    assert confined.update_stranded(["eth0"]) == set()
+    # An address that is without an interface only briefly, as until another node takes it, is not reported.
+    confined.update_stranded(["eth0"], 0.0)
+    confined.update_stranded(["eth1"], 1.0)
+    assert confined.take_unreported(10.0) == []
+    reported = []
+    for now in (10.0, 10.0 + REPORT_AFTER_S, 20.0, 30.0):
+        confined.update_stranded(["eth0"], now)
+        reported.append(confined.take_unreported(now))
+    assert reported == [[], [VIP], [], []]
     assert not confined.drop_unused([VIP])
     decider.remove_service("default/web")
     assert confined.drop_unused(decider.take(1.0).touched) == [VIP]

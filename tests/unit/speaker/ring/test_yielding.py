@@ -12,7 +12,7 @@ from speaker.decide.decider import Decider
 from speaker.layer2.blocked import BlockedAddresses
 from speaker.ring.members import lost_by
 from speaker.ring.table import MemberTable
-from speaker.ring.yielding import AGAIN_S, Yielding, pool_hash
+from speaker.ring.yielding import AGAIN_S, BlockedPool, Yielding, pool_hash
 from speaker.status import BlockedStatus
 from tests.resources import RACK, config, l2, pool
 from tests.seed import chosen_seed
@@ -38,7 +38,7 @@ class Ring:
 
     def block(self, *names, addresses=(VIP,)):
         for name, each in self.nodes.items():
-            each.set_blocked({pool_hash("a", 4): addresses} if name in names else {})
+            each.set_blocked({pool_hash("a", 4): BlockedPool(addresses)} if name in names else {})
 
     def run(self, seconds):
         """The owners of VIP in that time, in order."""
@@ -114,7 +114,7 @@ def test_the_prefixes_have_the_blocked_addresses_and_no_other():
         ("", PortState.FILTERED, [False]),
         ("", PortState.DOWN, []),
         ("interfaces: [eth0]", PortState.LOST, []),
-        ("interfaces: [misspelt]", PortState.LOST, []),
+        ("interfaces: [misspelt, eth0]", PortState.LOST, []),
         (RACK, PortState.LOST, []),
     ],
 )

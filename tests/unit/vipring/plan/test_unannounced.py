@@ -224,6 +224,15 @@ def test_the_owner_needs_one_of_the_advertised_interfaces(interfaces, problem):
     assert bool(result.unannounced) is bool(problem)
 
 
+@pytest.mark.parametrize(("lacking", "other"), [("n1", "n2"), ("n2", "n1")])
+def test_a_node_without_the_interface_leaves_the_address_to_one_that_has_it(lacking, other):
+    objects = load([("a.yaml", yaml.safe_dump_all([*CLUSTER, pool(), l2("interfaces: [eth0]")]))])
+    result = plan(objects, observe=lambda: Observed(interfaces={lacking: {"eno1"}, other: {"eth0"}}))
+    (owner,) = result.owners.values()
+    assert (owner.node, owner.excluded) == (other, {lacking: "interfaceMissing"})
+    assert not result.unannounced
+
+
 @pytest.mark.parametrize(("other", "moves"), [("control-plane", True), ("true", False)])
 def test_a_labelled_worker_ranks_last_if_all_speakers_have_the_flag(other, moves):
     def owner(nodes):

@@ -1,0 +1,31 @@
+"""Predicts which addresses a node leaves to others because it lacks their L2Advertisements' interfaces. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from cluster.address import Address
+from speaker.decide.advertisements import interfaces_of
+from speaker.decide.decider import Decider
+
+
+def lacks_interfaces(decider: Decider, address: Address, node: str, own: Collection[str]) -> bool:
+    """Whether the address's advertisements for a node name interfaces, none of which is among its `own`."""
+    named = interfaces_of(decider.advertised(address, node))
+    return bool(named) and named.isdisjoint(own)
+
+
+def left_to_others(decider: Decider, interfaces: Mapping[str, Collection[str]]) -> dict[str, set[Address]]:
+    """Return the addresses that each node leaves to a node with the right interface, as its speaker would.
+
+    `interfaces` has the usable interfaces of each node whose speaker has answered.
+    """
+    election = decider.election
+    known = election.eligible & interfaces.keys()
+    left: dict[str, set[Address]] = {}
+    for address in decider.addresses():
+        lacking = {node for node in known if lacks_interfaces(decider, address, node, interfaces[node])}
+        if lacking and election.can_serve(address, election.eligible - lacking):
+            for node in lacking:
+                left.setdefault(node, set()).add(address)
+    return left
