@@ -58,8 +58,8 @@ class Outcome:
     "notLoadBalancer". `lost` says why the Service could not keep an earlier address.
 
     `reserved` and `former` are the new values of the annotations vipring.io/reserved-ips (addresses that another
-    controller overwrote) and vipring.io/former-ips (addresses lost with their pool). An empty string removes the
-    annotation, and None leaves it unchanged.
+    controller overwrote) and vipring.io/former-ips (addresses lost with their pool). `unannounced` is that of
+    vipring.io/unannounced-ips. An empty string removes the annotation, and None leaves it unchanged.
     """
 
     address: Address | None
@@ -74,6 +74,7 @@ class Outcome:
     reserved: str | None = None
     error_code: PendingCode = PendingCode.OTHER
     former: str | None = None
+    unannounced: str | None = None
     advice: Advice = dataclasses.field(default=_GENERAL, compare=False)
     """The remedy for `error`, or else for `lacks`."""
 

@@ -14,6 +14,7 @@ from cluster.annotations import (
     FROM_POOL,
     POOL_ANNOTATIONS,
     RESERVED,
+    UNANNOUNCED,
     first_annotation,
 )
 from cluster.objects import Service
@@ -201,7 +202,7 @@ def unclear_status(service: Service, outcome: Outcome) -> tuple[LogFact, ...]:
 def annotations_for(outcome: Outcome, allocator: Allocator) -> dict[str, str | None]:
     """The annotations that are written with the status; None removes one."""
     found = {FROM_POOL: outcome.pool} if allocator.source == "resources" else {}
-    own = {RESERVED: outcome.reserved, FORMER: outcome.former}
+    own = {RESERVED: outcome.reserved, FORMER: outcome.former, UNANNOUNCED: outcome.unannounced}
     return found | {name: text or None for name, text in own.items() if text is not None}
 
 

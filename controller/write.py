@@ -13,8 +13,12 @@ from controller.outcome import Outcome, ingress_of
 _RESEND_EVERY_CHECKS: Final = 20
 """A status write that the watch never confirms is resent once in this many calls of `Writes.take_overdue`."""
 
-_Content: TypeAlias = tuple[tuple[Address, ...], str | None]
-"""The addresses and the pool, which determine everything that is written to a Service."""
+_Content: TypeAlias = tuple[tuple[Address, ...], str | None, str]
+"""The addresses, the pool and the unannounced addresses, which determine everything that is written to a Service."""
+
+
+def _content(outcome: Outcome) -> _Content:
+    return outcome.addresses, outcome.pool, outcome.unannounced or ""
 
 
 @dataclass(slots=True)
@@ -68,7 +72,7 @@ class Writes:
         They serve to detect overwrites.
         """
         self.last: dict[str, _Content] = {}
-        """The addresses and pool of each Service's last finished write, kept until its desired state changes."""
+        """The content of each Service's last finished write, kept until its desired state changes."""
 
     def begin(self, key: str, outcome: Outcome) -> None:
         """Start tracking a status write for this outcome.
@@ -79,12 +83,12 @@ class Writes:
         self.open[key] = Write(outcome, known.sent, known.echoes) if known else Write(outcome)
 
     def forget_outdated(self, key: str, outcome: Outcome) -> None:
-        """Delete the record of the Service's last finished status write, unless it has `outcome`'s addresses and pool.
+        """Delete the record of the Service's last finished status write, unless it has `outcome`'s content.
 
         Each reconciliation must call this method. If the record stays in `last`, and the Service needs a write again,
         something has undone the last write.
         """
-        if self.last.get(key) != (outcome.addresses, outcome.pool):
+        if self.last.get(key) != _content(outcome):
             self.last.pop(key, None)
 
     def confirm(self, service: Service) -> None:
@@ -93,7 +97,7 @@ class Writes:
         write = self.open.get(key)
         if write is not None and write.is_shown(service):
             del self.open[key]
-            self.last[key] = write.outcome.addresses, write.outcome.pool
+            self.last[key] = _content(write.outcome)
 
     def note_stripped(self, key: str) -> None:
         """Mark a write as undone and due again, because the server stored another status.
@@ -103,7 +107,7 @@ class Writes:
         write = self.open[key]
         write.written_for = None
         write.stripped = True
-        self.last[key] = write.outcome.addresses, write.outcome.pool
+        self.last[key] = _content(write.outcome)
 
     def take_overdue(self) -> list[str]:
         """Mark the writes that the watch has not confirmed in time for resending, and return their Service keys.

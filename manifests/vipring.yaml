@@ -37,7 +37,7 @@ rules:
   verbs: [list, watch]
 - apiGroups: [""]
   resources: [events]
-  verbs: [create, patch, list]    # list: for why no speaker starts
+  verbs: [create, patch, list]    # list: for why no speaker starts, and which addresses are announced
 - apiGroups: [authentication.k8s.io]
   resources: [tokenreviews]    # this rule and the next: used only with --secure-metrics-port
   verbs: [create]

@@ -84,11 +84,11 @@ class AddressTable:
         here.
         """
         match command:
-            case Add(addresses=addresses, known=known, turn=turn):
+            case Add(addresses=addresses, known=known, turn=turn, inherited=inherited):
                 self._priorities.give(addresses, turn)
                 for address in addresses:
                     if self._neighbours.sender.signer is not None:
-                        self._claims.want(address, now, known=known)
+                        self._claims.want(address, now, known=known, inherited=inherited)
                     else:
                         self._add(address, now)
             case HandOver(to=to, addresses=addresses, waited_s=waited_s):

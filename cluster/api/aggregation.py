@@ -85,7 +85,8 @@ class Repeat(Object, frozen=True):
     last_timestamp: str
 
 
-Key: TypeAlias = tuple[str, str, str, str, str, str, str]
+Labels: TypeAlias = tuple[tuple[str, str], ...]
+Key: TypeAlias = tuple[str, str, str, str, str, str, str, Labels]
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,6 +116,7 @@ class _Pending:
     first: str
     last: str
     count: int
+    labels: Labels
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,11 +180,19 @@ class EventQueue:
         return sum(len(share.pending) for share in self._shares.values())
 
     def add(
-        self, ref: ObjectReference, event_type: str, reason: str, message: str, *, wall: str, now: float
+        self,
+        ref: ObjectReference,
+        event_type: str,
+        reason: str,
+        message: str,
+        *,
+        wall: str,
+        now: float,
+        labels: Labels = (),
     ) -> bool:
         """Queue an Event about the object `ref`, at the RFC 3339 time `wall`. Returns False if it is dropped."""
         message = message[:MAX_MESSAGE]
-        key = (ref.kind, ref.namespace, ref.name, ref.uid, event_type, reason, message)
+        key = (ref.kind, ref.namespace, ref.name, ref.uid, event_type, reason, message, labels)
         share = self._shares.setdefault(reason, _Share())
         if (waiting := share.pending.get(key)) is not None:
             waiting.count += 1
@@ -192,7 +202,7 @@ class EventQueue:
         if len(share.pending) < self._most:
             admitted = _try_take_token(share, key[:4], now)
         if admitted:
-            share.pending[key] = _Pending(ref, event_type, reason, message, wall, wall, 1)
+            share.pending[key] = _Pending(ref, event_type, reason, message, wall, wall, 1, labels)
         else:
             self._drop(ref, 1)
         return admitted
@@ -279,14 +289,14 @@ class EventQueue:
             self._lost[f"{ref.namespace}/{ref.name}" if ref.namespace else ref.name] = None
 
     def _share(self, key: Key) -> _Share:
-        _, _, _, _, _, reason, _ = key
+        _, _, _, _, _, reason, _, _ = key
         return self._shares[reason]
 
     def _event(self, waiting: _Pending) -> Event:
         ref = waiting.ref
         name = f"{ref.name[:200]}.{self._rng.getrandbits(64):016x}"
         return Event(
-            metadata=ObjectMeta(name=name, namespace=_namespace(ref)),
+            metadata=ObjectMeta(name=name, namespace=_namespace(ref), labels=dict(waiting.labels)),
             involved_object=ref,
             type=waiting.type,
             reason=waiting.reason,

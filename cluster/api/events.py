@@ -16,6 +16,7 @@ from cluster.api.aggregation import (
     Create,
     EventQueue,
     EventSource,
+    Labels,
     ObjectReference,
     Patch,
     reference,
@@ -68,10 +69,14 @@ class EventRecorder:
         """The number of Events that are queued for posting."""
         return len(self._queue)
 
-    def event(self, ref: ObjectReference, event_type: str, reason: str, message: str) -> bool:
+    def event(
+        self, ref: ObjectReference, event_type: str, reason: str, message: str, labels: Labels = ()
+    ) -> bool:
         """Queue an Event whose `event_type` is Normal or Warning. Returns False if it is dropped at once."""
         wall = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-        kept = self._queue.add(ref, event_type, reason, message, wall=wall, now=time.monotonic())
+        kept = self._queue.add(
+            ref, event_type, reason, message, wall=wall, now=time.monotonic(), labels=labels
+        )
         if self._queue:
             self._empty = anyio.Event() if self._empty.is_set() else self._empty
         self._news.set()

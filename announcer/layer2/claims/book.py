@@ -78,15 +78,16 @@ class ClaimBook:
 
     # The methods below apply the speaker's commands and local events to the claims.
 
-    def want(self, address: bytes, now: float, *, known: bool) -> None:
+    def want(self, address: bytes, now: float, *, known: bool, inherited: bool = False) -> None:
         """Start claiming an address for which this node was elected, or cancel its handover.
 
         `known` means that another member was elected for the address before. This node then takes it even if a foreign
-        host answers for it too, unless a member has reported that it was waiting for that host.
+        host answers for it too, unless a member has reported that it was waiting for that host. `inherited` is
+        explained at `Claim.inherited`.
         """
         claim = self._claims.get(address)
         if claim is None:
-            self._machine.begin(address, now, known=known)
+            self._machine.begin(address, now, known=known, inherited=inherited)
             return
         claim.successor = b""
         if claim.state is State.HANDING_OVER:

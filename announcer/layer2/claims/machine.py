@@ -206,9 +206,9 @@ class ClaimMachine:
             claim.conflicted = now
         self.set_state(address, claim, State.CONFLICTED, Reason.STRANGER_ANSWERS, mac=claim.stranger)
 
-    def begin(self, address: bytes, now: float, *, known: bool) -> None:
-        """Create the claim of an address, and probe for it. `known` means that another member owned it before."""
-        claim = Claim(known=known)
+    def begin(self, address: bytes, now: float, *, known: bool, inherited: bool) -> None:
+        """Create the claim of an address, and probe for it. `Claim` explains `known` and `inherited`."""
+        claim = Claim(known=known, inherited=inherited)
         self.claims[address] = claim
         self.revision += 1
         self.start_fresh(address, claim, now, Reason.WANTED)

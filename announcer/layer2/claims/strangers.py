@@ -64,10 +64,17 @@ class Strangers:
             claim.unconfirmed = (*claim.unconfirmed, mac)
             self._machine.open_window(address, claim, now)
 
-    def _would_wait(self, address: bytes, claim: Claim) -> bool:
-        """Whether the claim must leave its address to a foreign host that has it."""
+    def _would_wait(self, address: bytes, claim: Claim, *, marked: bool = False) -> bool:
+        """Whether the claim must leave its address to a host that has it. `marked` is as in `handle_reply`."""
         past = self._history.of(address)
-        return not (claim.successor or past is Notice.ANNOUNCED or (past is None and claim.known))
+        if claim.successor or past is Notice.ANNOUNCED:
+            return False
+        if past is not None:
+            return True
+        if claim.known:
+            return False
+        # An inherited address may still be announced by a speaker that this one cannot recognise.
+        return not claim.inherited or marked or self._may_be_unknown_member(address)
 
     def handle_reply(
         self, address: bytes, claim: Claim, mac: bytes, now: float, *, marked: bool, plain: bool
@@ -79,7 +86,7 @@ class Strangers:
         if plain:
             # MetalLB waits for nobody, and its announcements are unsigned. So a recorded wait may be long over.
             self._history.forget_wait(address)
-        if not self._would_wait(address, claim):
+        if not self._would_wait(address, claim, marked=marked):
             return
         first = claim.conflicted is None
         if (

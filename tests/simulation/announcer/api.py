@@ -7,12 +7,15 @@ from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address
 from typing import Literal, TypeAlias
 
+from msgspec.structs import replace
 from typing_extensions import override
 
 from cluster.address import Address
+from cluster.annotations import UNANNOUNCED
 from cluster.config.model import Config, Pool
 from cluster.objects import Node as NodeObject
 from cluster.objects import ObjectMeta
+from cluster.services.unannounced import record_text
 from election.model import Reason
 from election.order import Order, digest
 from speaker.decide.decider import Decider
@@ -85,9 +88,13 @@ class Web:
     def __post_init__(self) -> None:
         self.address = (VipV6 if self.lan >= IPV6 else VipV4)(self.number, self.lan)
 
-    def comes(self) -> Change:
-        """It is there from now on."""
+    def comes(self, *, unannounced: bool = False) -> Change:
+        """It is there from now on. `unannounced`: the controller has recorded that nobody has announced it yet."""
         made = service(self._name, str(self.address), policy="Local" if self.local else "Cluster")
+        made = replace(made, metadata=replace(made.metadata, uid=self._name))
+        if unannounced:
+            annotations = {UNANNOUNCED: record_text(made, [self.address])}
+            made = replace(made, metadata=replace(made.metadata, annotations=annotations))
         return Change("services", self._name, lambda decider: decider.set_service(made))
 
     def goes(self) -> Change:

@@ -39,6 +39,7 @@ from election.order import Order
 from gossip.member import MemberState, MemberView
 from speaker.decide.decider import Decider
 from speaker.layer2.claims import Claims
+from speaker.layer2.earlieruse import EarlierUse
 from speaker.layer2.facts import ResponderFacts
 from speaker.ring.eligibility import Eligibility
 from speaker.ring.members import candidates
@@ -69,8 +70,17 @@ class FakeResponder:
     def _tell(self, command: Command) -> None:
         self._node.command(command)
 
-    def own(self, addresses: Collection[Address], *, known: bool = False, turn: int = LAST_TURN) -> None:
-        self._tell(Add(self.epoch, self._node.now, tuple(a.packed for a in addresses), known, turn))
+    def own(
+        self,
+        addresses: Collection[Address],
+        *,
+        known: bool = False,
+        inherited: bool = False,
+        turn: int = LAST_TURN,
+    ) -> None:
+        self._tell(
+            Add(self.epoch, self._node.now, tuple(a.packed for a in addresses), known, turn, inherited)
+        )
 
     def hand_over(self, addresses: Collection[Address], to: str | None, *, waited_s: float = 0.0) -> None:
         name = signed.name_hash(to) if to is not None else ANYONE
@@ -178,6 +188,8 @@ class Node:
         self.facts = ResponderFacts(pid=0, version=self.segment.wire.version)
         self.ability = Eligibility(JoinTiming().able_again_s, self.decider.others_may_own)
         self.segment.api.feed(self.decider)
+        self.earlier_use = EarlierUse(self.decider)
+        self.earlier_use.note_start()
         self.knew: dict[Address, float] = {}
         """Since when this node has known of another owner of each address, or was one itself."""
         self.behind = 0
@@ -292,7 +304,9 @@ class Node:
                     self.knew.setdefault(change.ip, self.now)
             if unused := [ip for ip in decisions.touched if not self.decider.is_elected(ip)]:
                 self.responder.forget_history(unused)
-            self.claims.apply_decisions(decisions, self.decider.table, self.decider.owner)
+            self.claims.apply_decisions(
+                decisions, self.decider.table, self.decider.owner, self.earlier_use.was_announced
+            )
         self._tick()
 
     def record_frame(self, lan: int, said: Said) -> None:

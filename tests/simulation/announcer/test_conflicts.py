@@ -242,6 +242,21 @@ def test_linuxs_proxy_arp_neither_withholds_an_address_nor_hides_its_holder(fore
     assert cluster.probe_owners() == [1] * 3
 
 
+@FAMILIES
+@pytest.mark.parametrize("nodes", [1, 3])
+@pytest.mark.parametrize("host_was_first", [False, True])
+def test_a_restart_of_all_speakers_changes_nothing(version, nodes, host_was_first):
+    cluster = Cluster(version=version, nodes=nodes).add(3, foreign=host_was_first)
+    for web in cluster.segment.api.webs:
+        cluster._tell(web.comes(unannounced=host_was_first), (0.0, 0.0))
+    cluster.hold(OLD_MAC)
+    for node in cluster.nodes:
+        cluster.suffer("die", node, 5.0, then=0.0)
+    cluster.run(10.0)
+    assert cluster.probe_owners() == [0 if host_was_first else 1] * 3
+    assert cluster.ever_announced() is not host_was_first
+
+
 def test_the_wait_ends_when_a_speaker_replaces_the_program_on_its_node():
     """A MetalLB speaker that was not in the ring had the addresses."""
     cluster = Cluster()

@@ -23,6 +23,7 @@ from tests.unit.announcer.claims_bench import (
     STRANGER_MAC,
     THIRD,
     VIP,
+    Bench,
     TwoLinks,
     trailer,
 )
@@ -239,3 +240,14 @@ def test_a_foreign_host_cannot_block_an_address_that_was_announced_before_a_stal
     bench.book.fence(bench.now)
     run_conflict(bench)
     assert State.CONFLICTED not in bench.states()
+
+
+@pytest.mark.parametrize(("marked", "misses_member"), [(False, False), (True, False), (False, True)])
+def test_an_inherited_address_is_left_only_to_what_may_be_a_speaker(marked, misses_member):
+    bench = Bench()
+    bench.neighbours.ring.set_alive([THIRD], alive=misses_member)
+    bench.book.want(VIP, bench.now, known=False, inherited=True)
+    for _ in range(100):
+        bench.book.handle_unsigned_answer(bench.reply(STRANGER_MAC), bench.now, marked=marked)
+        bench.run(0.02)
+    assert bench.answering() is not (marked or misses_member)
