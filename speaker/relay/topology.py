@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Container, Iterable, Mapping
+from ipaddress import IPv4Interface, IPv6Interface
 from typing import NamedTuple
 
 from announcer.relay.segments import LocalSegment
@@ -22,6 +23,14 @@ class NodeAddresses(NamedTuple):
 
     addresses: frozenset[Address]
     main: Address | None
+
+
+class MemberAddresses(NamedTuple):
+    """The addresses that a member's speaker has on its machine. A Node can list others, such as a floating one."""
+
+    ring: Address | None = None
+    fixed: tuple[IPv4Interface | IPv6Interface, ...] = ()
+    """The machine's own address in each subnet in which it also holds one that may float (`Meta.fixed`)."""
 
 
 class Place(NamedTuple):
@@ -64,6 +73,25 @@ def _by_preference(segments: Iterable[LocalSegment], listed: Container[Address])
 
 def _link_to(address: Address, ordered: Iterable[LocalSegment]) -> Link | None:
     return next((link_of(each) for each in ordered if address in each.address.network), None)
+
+
+def substitutes(
+    node: NodeAddresses, member: MemberAddresses, segments: Iterable[LocalSegment]
+) -> dict[Address, Address]:
+    """Map each address of a Node that may not be its machine's to the member's own address on the same network.
+
+    A link on which the Node lists nothing gains no address, so all speakers still agree on who is on which link.
+    """
+    ordered = _by_preference(segments, ())
+
+    def fixed_for(address: Address) -> Address | None:
+        return next((fixed.ip for fixed in member.fixed if address in fixed.network), None)
+
+    found = {address: fixed for address in node.addresses if (fixed := fixed_for(address)) is not None}
+    if member.ring is not None and (link := _link_to(member.ring, ordered)) is not None:
+        on_link = (address for address in node.addresses if _link_to(address, ordered) == link)
+        found |= dict.fromkeys(on_link, fixed_for(member.ring) or member.ring)
+    return {listed: own for listed, own in found.items() if listed != own}
 
 
 def places(

@@ -99,6 +99,11 @@ class Selection:
         for name in self._assumed:
             self._add_addresses(name)
 
+    def addresses_changed(self, name: str) -> None:
+        """Note that a node is probed at other addresses, but on the same links."""
+        if name in self._assumed:
+            self._add_addresses(name)
+
     def members_changed(self, names: Iterable[str]) -> None:
         """Note that these nodes may have gained or lost a speaker. Only nodes with one are sampled for the majority."""
         for name in names:

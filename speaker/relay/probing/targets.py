@@ -106,6 +106,17 @@ def assumed_target(place: Place, now: float, *, relays: bool, answers: bool) -> 
     return Target(place, now, now, state, shown=state, answered_at=answered_at, assumed=relays)
 
 
+def moved_target(place: Place, former: Sequence[Target], now: float) -> Target:
+    """Like `new_target`, for an address that a member's speaker has named as its machine's.
+
+    A verified neighbour is assumed to relay there too, so that it stays in its relay groups.
+    """
+    before = next((target for target in former if target.place.link == place.link), None)
+    if before is None or before.state is not State.PROVEN:
+        return new_target(place, former, now)
+    return replace(before, place=place, due=now, relay_probe_due=now, echo_pending=False, assumed=True)
+
+
 def new_target(place: Place, former: Sequence[Target], now: float) -> Target:
     """Create the probe state for a node's new address or link, inheriting from the node's `former` probe states.
 
