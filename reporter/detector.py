@@ -18,7 +18,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple, TypeAlias
 
-from reporter.probes import NO_PORT, Answer, Probe, Probes
+from reporter.probes import HOST, NO_PORT, Answer, Probe, Probes
 from reporter.speakers import Ask, MemberList, Speakers
 from reporter.view import ClusterView
 
@@ -160,6 +160,8 @@ class Detector:
         if suspect is None or suspect.silent_since is None or probe.port == NO_PORT:
             return
         silence_s = now - suspect.silent_since
+        if self._may_be_successor(probe, suspect, silence_s):
+            return
         if silence_s > max(FAST_S, suspect.patience_s):
             # The node may have returned, so query the speakers at once.
             suspect.next_round = now
@@ -241,6 +243,19 @@ class Detector:
         """Return the nodes whose death this replica should report: all Ready nodes with a speaker, except its own."""
         others = (node for node in self._addresses if node != self._own_node)
         return sorted(node for node in others if self._view.ready_since(node) is not None)
+
+    def _may_be_successor(self, probe: Probe, suspect: _Suspect, silence_s: float) -> bool:
+        """Whether a reply at a dead node's own address may come from another machine, as with kube-vip's address.
+
+        A node that really returns is also heard through its Pods or the ring. The doubt ends soon after the grace
+        period, when all its Pods are marked, so that it does not extend to a node that has rebooted.
+        """
+        return (
+            probe.group == HOST
+            and silence_s < self.speakers.grace_s() + SETTLE_S
+            and self._is_dead(probe.node, suspect)
+            and self.probes.knows_pod_network(probe.node)
+        )
 
     def _start_round(self, node: str, suspect: _Suspect, now: float, *, reported: bool) -> None:
         """Queue one round of probes and speaker requests about a suspected node, and schedule the next."""

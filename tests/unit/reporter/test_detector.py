@@ -50,6 +50,24 @@ def test_a_silent_node_is_dead_after_three_quick_probes_and_is_later_probed_slow
     assert HEARD_S - 2 * SLOW_S <= min(pauses(bench, "n2")) <= max(pauses(bench, "n2")) < HEARD_S
 
 
+@pytest.mark.parametrize(
+    ("probe", "after_s", "stays_dead"),
+    [
+        (Probe("n3", "n3", 7472), 3, True),
+        (Probe("n3", "n3", 7472), 6 + SETTLE_S, False),
+        (Probe("n3", "p3", 80, "p3", "d"), 3, False),
+    ],
+)
+def test_another_machine_may_answer_at_a_dead_nodes_address_until_its_grace_period_is_over(
+    probe, after_s, stays_dead
+):
+    bench = Bench().start().cut("n3")
+    bench.run(after_s)
+    assert step_detector(bench).dead == {"n3"}
+    bench.core.receive_answer(probe, bench.now, Answer.RESET)
+    assert ("n3" in step_detector(bench).dead) == stays_dead
+
+
 def test_a_majority_that_answers_at_once_saves_none_of_the_three_probes():
     bench = Bench().start()
     hear(bench, "n3")
