@@ -22,6 +22,8 @@ from announcer.layer2.segment.interfaces import (
 )
 from announcer.layer2.segment.routing import Assessment
 
+MOST_FIXED: Final = 2
+"""The most fixed addresses that a speaker advertises. They share the ring's 512 bytes of metadata."""
 _TIMEOUT_S: Final = 1.0
 _RECEIVE_BYTES: Final = 65_536
 _OF_PODS: Final = compile_exclude(DEFAULT_EXCLUDE)
@@ -53,6 +55,23 @@ class Listing(NamedTuple):
     def depends_on_routes(self) -> bool:
         """Whether the segments were derived from routes too, so that a route change can make this snapshot outdated."""
         return any(found.by_routes for found in self.assessed.values())
+
+    def fixed_addresses(self) -> tuple[IPv4Interface | IPv6Interface, ...]:
+        """Return this machine's own address in each subnet in which the same interface has a /32 or /128.
+
+        kube-vip and keepalived add their floating address in that form. A subnet with several other addresses is left
+        out, because any of them may be temporary.
+        """
+        found = set()
+        for interface, single in (notice for notice in self.addresses if not _has_prefix(notice.address)):
+            others = [
+                address
+                for index, address in self.addresses
+                if index == interface and _has_prefix(address) and single.ip in address.network
+            ]
+            if len(others) == 1:
+                found.add(others[0])
+        return tuple(sorted(found, key=str)[:MOST_FIXED])
 
     def routes_have_changed(self) -> bool:
         """Whether a route change has made this snapshot outdated, which `is_outdated_by` does not detect.

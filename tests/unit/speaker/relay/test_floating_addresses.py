@@ -5,7 +5,9 @@ from unittest.mock import patch
 
 import pytest
 
-from announcer.relay.segments import LocalSegment
+from announcer.layer2.process.netlink import AddressSet
+from announcer.relay.segments import Listing, LocalSegment
+from gossip.meta import Meta
 from speaker.relay.probing import nodelist
 from speaker.relay.probing.verdicts import State
 from speaker.relay.topology import MemberAddresses, NodeAddresses, substitutes
@@ -72,8 +74,26 @@ def test_an_address_is_replaced_only_on_its_own_network(listed, member, expected
     assert substitutes(node, member, SEGMENTS) == {old.ip: new.ip for old, new in expected.items()}
 
 
-def test_a_dead_node_stays_dead_when_another_takes_and_lists_its_floating_address(cluster):
-    join(cluster, "n3", OWN.ip)
+@pytest.mark.parametrize(
+    ("others", "expected"),
+    [
+        ([], ()),
+        (["198.18.0.200/32"], (OWN,)),
+        (["198.18.0.200/32", "2001:2::200/128"], (OWN, OWN6)),
+        (["198.19.0.200/32"], ()),
+        (["198.18.0.200/23"], ()),
+        (["2001:2::200/128", "2001:2::77/64"], ()),
+    ],
+)
+def test_a_speaker_advertises_its_only_other_address_in_the_subnet_of_a_single_one(others, expected):
+    addresses = frozenset(AddressSet(ETH0, address) for address in (OWN, OWN6, *map(ip_interface, others)))
+    meta = Meta(software="vipring", version="1", fixed=Listing([], addresses).fixed_addresses())
+    assert Meta.decode(meta.encode()).fixed == expected
+
+
+@pytest.mark.parametrize(("ring", "fixed"), [(OWN, ()), (FLOATING, (OWN,))])
+def test_a_dead_node_stays_dead_when_another_takes_and_lists_its_floating_address(cluster, ring, fixed):
+    join(cluster, "n3", ring.ip, Meta(software="vipring", version="1", fixed=fixed).encode())
     cluster.run(1)
     cluster.power_off("n3")
     cluster.run(3)
