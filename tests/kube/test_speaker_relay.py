@@ -28,6 +28,22 @@ with socket.create_connection((sys.argv[1], 80), timeout=30) as connection:
     connection.settimeout(None)
     connection.recv(1)
 """
+BUSY_CLIENT = """
+import http.client, sys, time
+connection = http.client.HTTPConnection(sys.argv[1], timeout=30)
+connection.connect()
+print("connected", flush=True)
+def timed_request():
+    time.sleep(0.1)
+    began = time.monotonic()
+    connection.request("GET", "/")
+    connection.getresponse().read()
+    return time.monotonic() - began
+while timed_request() < 1:
+    pass
+timed_request()
+"""
+"""Ends well once its connection has outlived a pause."""
 
 
 async def relay(stage, node):
@@ -136,6 +152,25 @@ async def off_removes_the_rules_and_the_process(lab, stage):
     assert ": off" in await explain(lab)
 
 
+async def a_pause_without_the_relay_breaks_no_connection(lab, stage, address):
+    async def settled_owner():
+        owners = {view.owner(address) for view in (await stage.statuses(stage.nodes)).values()}
+        return owners.pop() if len(owners) == 1 else None
+
+    async def answers():
+        return (await lab.run("client", ["curl", "-s", "--max-time", "2", f"http://{address}/"]))[0] == 0
+
+    await stage.ring_is(stage.nodes, SOON_S)
+    await until("the address has no owner", settled_owner, SOON_S)
+    await until("nginx does not answer", answers, SOON_S)
+    owner = await settled_owner()
+    async with await lab.start("client", [sys.executable, "-c", BUSY_CLIENT, address]) as client:
+        await lab.pause(owner, 2)
+        with anyio.fail_after(SOON_S):
+            assert await client.wait() == 0
+    assert any("takeoverWaits" in lab.container_logs(node, "speaker")[-1].read_text() for node in stage.nodes)
+
+
 async def test_the_relay_from_installation_to_removal():
     async with Lab(3, settings=LabSettings(kubernetes="real")) as lab:
         stage = Stage(lab)
@@ -159,3 +194,4 @@ async def test_the_relay_from_installation_to_removal():
         await maintenance_reports_its_connections(lab, vip["owner"], address)
         await the_death_of_the_process_ends_the_speaker(lab, stage)
         await off_removes_the_rules_and_the_process(lab, stage)
+        await a_pause_without_the_relay_breaks_no_connection(lab, stage, address)
