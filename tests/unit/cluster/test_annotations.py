@@ -122,7 +122,10 @@ def test_the_controller_replaces_a_bad_value_of_its_own_annotation(key):
     web = builders.service(annotations={key: "no such value"})
     cluster = Cluster(builders.resources(builders.pool("a", "198.18.1.0/31")), web)
     assert cluster.ips() == ["198.18.1.0"]
-    assert cluster.services["web"].metadata.annotations == {annotations.FROM_POOL: "a"}
+    assert cluster.services["web"].metadata.annotations == {
+        annotations.FROM_POOL: "a",
+        annotations.UNANNOUNCED: "uid-web/198.18.1.0",
+    }
 
 
 @pytest.mark.parametrize("key", [annotations.PING, annotations.SPREAD])
