@@ -2,6 +2,8 @@
 
 import pytest
 
+from cluster.annotations import UNANNOUNCED
+
 pytestmark = pytest.mark.system
 
 
@@ -36,3 +38,17 @@ async def test_without_the_right_to_the_lease_it_allocates_unless_that_is_requir
     cluster.add_service("web")
     cluster.start("controller", f"--require-lease={required}")
     assert await cluster.within(20, lambda: cluster.address_of("default/web")) is allocates
+
+
+async def test_an_address_is_listed_as_unannounced_until_a_speaker_announces_it(cluster):
+    def is_listed():
+        return UNANNOUNCED in cluster.find("Service", "default/web")["metadata"].get("annotations", {})
+
+    cluster.add_pool()
+    cluster.add_service("web")
+    cluster.start("controller")
+    await cluster.until(is_listed)
+    assert not await cluster.within(5, lambda: not is_listed())
+    await cluster.start_speakers()
+    await cluster.until(lambda: not is_listed())
+    assert cluster.owners(cluster.address_of("default/web"))
