@@ -7,8 +7,7 @@ from dataclasses import replace
 from typing_extensions import override
 
 from cluster.address import Address
-from cluster.config.model import Layer2Advertisement, Pool
-from speaker.decide.advertisements import matching
+from speaker.decide.poolparts import part_of
 from speaker.ring.ownmetadata import YieldCause
 from speaker.ring.yielding import BlockedPool, Yielding, pool_hash
 from speaker.state import SpeakerState
@@ -53,27 +52,10 @@ class BlockedYield(Yielder):
         missing = {address for report in reports for address in report.missing}
         groups: dict[tuple[bytes, bytes], list[Address]] = {}
         for address in (address for report in reports for address in report.addresses):
-            if (pool := self._state.decider.pool_of(address)) is not None:
-                part = self._part_of(pool, address) if address in missing else pool.name
-                hashes = pool_hash(part, address.version), pool_hash(pool.name, address.version)
+            if (part := part_of(self._state.decider, address)) is not None:
+                name = part.name if address in missing else part.pool
+                hashes = pool_hash(name, address.version), pool_hash(part.pool, address.version)
                 groups.setdefault(hashes, []).append(address)
         self._yielding.set_blocked(
             {key: BlockedPool(addresses, missing, whole) for (key, whole), addresses in groups.items()}
         )
-
-    def _part_of(self, pool: Pool, address: Address) -> str:
-        """Return a name, equal on all nodes, for the addresses of a pool that need the same interfaces as this one.
-
-        With `serviceSelectors`, a node that lacks the interface of one Service may still take over another.
-        """
-        decider = self._state.decider
-        if not any(advertisement.service_selectors for advertisement in pool.advertisements):
-            return pool.name
-        names = {
-            name
-            for key in decider.users(address)
-            for advertisement in matching(pool, decider.services.get(key))
-            if isinstance(advertisement, Layer2Advertisement)
-            for name in advertisement.interfaces
-        }
-        return "/".join([pool.name, *sorted(names)])
