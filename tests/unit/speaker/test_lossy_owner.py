@@ -13,15 +13,18 @@ from speaker.lossyield import LossYield
 from speaker.ring.lossylink import HOLD_S, TURN_S, LossyLink
 from speaker.ring.members import lost_by
 from speaker.ring.table import MemberTable
+from speaker.ring.yielding import MAX_POOLS, pool_hash
 from speaker.status import vip_status
 from tests.unit.speaker.boot_builders import EVERYWHERE, ONLY_HERE, decider, settle
 from tests.unit.speaker.booted import RUNNING, Booted
-from tests.unit.speaker.builders import view
+from tests.unit.speaker.builders import CONFIG, view
 
 CLEAN = PathQuality.CLEAN
 LOSSY = PathQuality.LOSSY
 ALONE = ip_address("198.18.1.204")
 YIELDING = replace(RUNNING, lossy=True)
+OWN_POOL = pool_hash(CONFIG.pool_of(ALONE).name, 4)
+OTHER_POOLS = tuple(pool_hash(f"other{number}", 4) for number in range(MAX_POOLS))
 
 
 def naming(node):
@@ -144,7 +147,7 @@ def test_under_policy_cluster_an_address_stays_with_its_only_pods():
 def test_many_addresses_with_their_only_pods_do_not_prevent_a_yield():
     pods = [ONLY_HERE, EVERYWHERE]
     many = decider(*((f"198.18.1.{number}", "Cluster", pods[number % 2]) for number in range(1, 251)))
-    prefixes = prefixes_to_yield(many.election, "n1", {"n2", "n3"})
+    prefixes = prefixes_to_yield(many.election, "n1", lambda _: {"n2", "n3"})
     assert fits(prefixes)
     assert all(any(address in prefix for prefix in prefixes) for address in many.owned())
 
@@ -163,7 +166,14 @@ def test_it_does_not_begin_to_yield_for_an_address_that_stays(pods, yields):
     assert bool(lines) is yields
 
 
-@pytest.mark.parametrize("trouble", [{"waiting": True}, {"eligible": False}, {"segments": (b"pool",)}])
+def test_it_yields_to_a_successor_that_cannot_serve_another_pool():
+    owner = Owner(n2=replace(RUNNING, segments=OTHER_POOLS[:1]))
+    assert not owner.run_and_see_if_kept(LOSSY)
+
+
+@pytest.mark.parametrize(
+    "trouble", [{"waiting": True}, {"eligible": False}, {"segments": (OWN_POOL,)}, {"segments": OTHER_POOLS}]
+)
 def test_it_takes_an_address_back_from_a_successor_that_cannot_serve(trouble):
     owner = Owner()
     assert not owner.run_and_see_if_kept(LOSSY)
