@@ -34,8 +34,8 @@ class BlockedYield(Yielder):
         self._read_blocked()
         if not self._blocked_revision:
             return
-        # Who can take an address over depends on the members, and on the election's state after their changes.
-        inputs = (ring.table.revision, decider.batches if yielding.segments else None)
+        # Who can take an address over depends on the members, and on the election's addresses and candidates.
+        inputs = (ring.table.revision, decider.election.revision if yielding.segments else None)
         if inputs != self._inputs:
             self._inputs = inputs
             yielding.set_members(ring.table)

@@ -2,6 +2,8 @@
 
 from ipaddress import ip_network
 
+import pytest
+
 from announcer.layer2.segment.ports import Port, PortState
 from election.order import Order
 from gossip.meta import Meta
@@ -12,7 +14,7 @@ from speaker.decide.decider import Decider
 from speaker.journal.causes import Causes
 from speaker.layer2.blocked import BlockedAddresses
 from speaker.ring.members import lost_by
-from speaker.ring.yielding import MAX_PREFIXES
+from speaker.ring.yielding import MAX_PREFIXES, Yielding
 from speaker.status import vip_status
 from speaker.statuspage import member_status
 from tests.edits import edited
@@ -48,6 +50,15 @@ class Speaker:
 
     def blocked(self):
         return Blocked(self.addresses.revision, self.addresses.to_move, self.addresses.missing)
+
+    def decide_and_tick(self, now):
+        """Pass the pending changes on, as the main loop does, while the members stay as they are."""
+        while self.decider.pending:
+            self.addresses.touch(self.decider.take(now).touched)
+        self.keeper.update(now, tick=True)
+
+    def yields(self, address):
+        return any(address in prefix for prefix in self.state.ring.advertised_meta.lost)
 
     def member(self):
         return view(self.decider.node, "", meta=self.state.ring.advertised_meta.encode())
@@ -142,3 +153,42 @@ def test_services_without_pods_do_not_use_up_the_room_for_prefixes():
     ring = Ring({FIRST: ("eno1",)}, services=services)
     ring.run(2)
     assert all(set(ring.ranking(VIP + place)) == {SECOND, THIRD} for place in served)
+
+
+@pytest.fixture
+def lacking():
+    """The speaker that lacks the interface, after it has yielded VIP to VIP + 2."""
+    ring = Ring({FIRST: ("eno1",)}, services=[({}, NODES)] * 3)
+    ring.run(2)
+    return ring.speakers[FIRST]
+
+
+def test_a_change_that_concerns_no_candidate_causes_no_work(lacking, monkeypatch):
+    work = []
+    for method in ("set_blocked", "_choose_prefixes"):
+        monkeypatch.setattr(Yielding, method, lambda *_, method=method: work.append(method))
+    lacking.decider.set_slice(piece("s0", SECOND))
+    lacking.decide_and_tick(3)
+    assert work == []
+    lacking.decider.set_service(service("s0", str(VIP), policy="Local"))
+    lacking.decide_and_tick(4)
+    assert work == ["_choose_prefixes"]
+
+
+def test_the_prefixes_follow_the_pods_and_the_other_nodes_links(lacking):
+    decider = lacking.decider
+    decider.set_service(service("s0", str(VIP), policy="Local"))
+    for pods, yielded in ((FIRST, False), (SECOND, True)):
+        decider.set_slice(piece("s0", pods))
+        lacking.decide_and_tick(3)
+        assert lacking.yields(VIP) is yielded
+    decider.set_member(SECOND, frozenset({ip_network(VIP)}), "memberUpdated")
+    lacking.decide_and_tick(3)
+    assert (lacking.yields(VIP), lacking.yields(VIP + 1)) == (False, True)
+
+
+def test_a_renamed_pool_is_advertised_under_its_new_name(lacking):
+    before = lacking.state.ring.advertised_meta.segments
+    lacking.decider.set_config(config(pool(name="renamed"), l2("interfaces: [eth0]")))
+    lacking.decide_and_tick(3)
+    assert lacking.state.ring.advertised_meta.segments not in (before, ())
