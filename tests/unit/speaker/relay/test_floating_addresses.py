@@ -144,16 +144,26 @@ def test_a_ring_address_that_has_moved_to_another_node_is_not_probed(cluster, ho
     assert probed(cluster) == {(OWN.ip, State.PROVEN)}
 
 
-def test_resets_concern_the_machines_address_and_spare_the_floating_one():
+@pytest.mark.parametrize("moved", [False, True])
+@pytest.mark.parametrize(
+    ("listed", "ring", "fixed"),
+    [([FLOATING], OWN, ()), ([FLOATING, OWN], OWN, ()), ([FLOATING], FLOATING, (OWN,))],
+)
+def test_a_replaced_address_gets_resets_unless_another_machine_answers_there(listed, ring, fixed, moved):
+    """It need not float: it can be a second address, or one from DHCPv6, which is a /128 too."""
     cluster = Partitioned(3)
-    cluster.set_node("n3", addresses=[FLOATING.ip])
+    cluster.set_node("n3", addresses=[address.ip for address in listed])
     cluster.node_of[FLOATING.packed] = "n3"
     servers = [(str(address), API_PORT) for address in (FLOATING.ip, *map(node_ip, cluster.machines))]
     for machine in cluster.running():
         machine.core.set_api_servers(servers, cluster.now)
-    join(cluster, "n3", OWN.ip)
+    join(cluster, "n3", ring.ip, Meta(software="vipring", version="1", fixed=fixed).encode())
     cluster.wait(2)
     cluster.die("n3")
+    if moved:
+        cluster.living_addresses.add(FLOATING.ip)
     cluster.wait(10)
-    assert {reset.command.endpoint for reset in cluster.resets} == {OWN.packed}
+    expected = {OWN.packed} if moved else {OWN.packed, FLOATING.packed}
+    assert {reset.command.endpoint for reset in cluster.resets} == expected
+    assert {refusal.command.endpoint for refusal in cluster.refusals} == expected
     assert not cluster.faults
