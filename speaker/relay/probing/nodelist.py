@@ -80,6 +80,21 @@ class NodeList:
             frozenset(own.get(address, address) for address in addresses), main and own.get(main, main)
         )
 
+    def successors(self, place: Place, segments: Iterable[LocalSegment]) -> list[Address]:
+        """Return the listed addresses that the probed one replaces, and to which its machine may have been renumbered.
+
+        That excludes those that float beside a fixed address, that this node has, or that another Node lists too.
+        """
+        local = {segment.address.ip for segment in segments}
+        return [
+            listed
+            for listed, own in self.substitutes.get(place.node, {}).items()
+            if own == place.address
+            and listed not in local
+            and self._listed[listed] == 1
+            and not any(listed in fixed.network for fixed in self._members[place.node].fixed)
+        ]
+
     def next_deadline(self) -> float | None:
         """When `expire` is due."""
         return next((until for _, until in self._deleted.values()), None)

@@ -52,6 +52,8 @@ class Target:
     answered_at: float = -math.inf
     outlives_speaker: bool = False
     """Whether the address has answered since its node dropped out of the ring."""
+    successors_pinged: bool = False
+    """Whether the addresses that this one replaces have been pinged since its last reply."""
     relay_probe_due: float = -math.inf
     relay_probe_misses: int = 0
     relay_probe_pending: bool = False
@@ -83,6 +85,7 @@ class Target:
         self.misses = 0
         self.echo_pending = False
         self.answered_at = now
+        self.successors_pinged = False
         self.echo_lost &= reply.kind is not Kind.ECHO
         # A lossy neighbour may miss more probes, and its grace period is extended. So ignore loss once it has failed
         # its probes, or that extension might never end.

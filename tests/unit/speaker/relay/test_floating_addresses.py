@@ -6,6 +6,7 @@ from unittest.mock import patch
 import pytest
 
 from announcer.layer2.process.netlink import AddressSet
+from announcer.relay.probes import Kind, Probe
 from announcer.relay.segments import Listing, LocalSegment
 from gossip.meta import Meta
 from speaker.relay.probing import nodelist
@@ -14,7 +15,7 @@ from speaker.relay.topology import MemberAddresses, NodeAddresses, substitutes
 from tests.unit.speaker.builders import view
 from tests.unit.speaker.relay.common import VIP
 from tests.unit.speaker.relay.partitioned import API_PORT, Partitioned, node_ip
-from tests.unit.speaker.relay.simulated import ALIVE, ETH0, Cluster, addresses_of, pod_ip
+from tests.unit.speaker.relay.simulated import ALIVE, DEAD, ETH0, Cluster, addresses_of, pod_ip
 
 FLOATING = ip_interface("198.18.0.200/23")
 OWN, OWN6 = addresses_of("n3")
@@ -132,6 +133,44 @@ def test_a_node_that_lists_new_addresses_after_its_speaker_has_gone_is_probed_at
     cluster.set_node("n3", addresses=[new])
     cluster.run(1)
     assert probed(cluster) == {(new, State.SILENT)}
+
+
+@pytest.mark.parametrize("silent_first", [False, True])
+def test_a_node_that_loses_its_ring_address_is_found_alive_at_the_listed_one(cluster, silent_first):
+    join(cluster, "n3", OWN.ip)
+    cluster.run(1)
+    cluster["n3"].segments = [segment for segment in cluster["n3"].segments if segment.address != OWN]
+    cluster["n3"].core.set_segments(cluster["n3"].segments, cluster.now)
+    cluster["n3"].has_pods = False
+    cluster.run(12 if silent_first else 0)
+    cluster.report("n3", DEAD)
+    cluster.run(1)
+    assert probed(cluster) == {(FLOATING.ip, State.PROVEN)}
+    cluster.run(10)
+    assert not cluster["n1"].kernel.avoided
+    assert sorted(cluster.path(VIP, "n1")) == ["n1", "n2", "n3"]
+
+
+@pytest.mark.parametrize(("fixed", "after_s"), [((OWN,), 0), ((), 1)])
+def test_a_reply_from_a_floating_address_does_not_revive_a_node(cluster, fixed, after_s):
+    """The kernel can hold a ping back until the address has moved."""
+    join(cluster, "n3", OWN.ip, Meta(software="vipring", version="1", fixed=fixed).encode())
+    cluster.run(1)
+    cluster.power_off("n3")
+    cluster.run(0.2 + after_s)
+    cluster["n1"].core.receive_reply(Probe(Kind.ECHO, FLOATING.packed, 0), cluster.now)
+    assert probed(cluster) == {(OWN.ip, State.SILENT)}
+
+
+@pytest.mark.parametrize("holder", ["n1", "n2"])
+def test_a_dead_node_stays_dead_if_its_listed_address_is_known_to_have_moved(cluster, holder):
+    join(cluster, "n3", OWN.ip)
+    take_floating(cluster, holder)
+    cluster.set_node("n2", addresses=[node_ip("n2"), *[FLOATING.ip] * (holder == "n2")])
+    cluster.run(1)
+    cluster.power_off("n3")
+    cluster.run(3)
+    assert probed(cluster) == {(OWN.ip, State.SILENT)}
 
 
 @pytest.mark.parametrize("holder", ["n1", "n2"])
