@@ -28,7 +28,7 @@ class SpeakerEvent(Object, frozen=True):
 def old_waits(
     conflicts: Iterable[SpeakerEvent], announcements: Iterable[SpeakerEvent]
 ) -> set[tuple[str, Address]]:
-    """Return the Service's UID and the address for each wait that an earlier release has not recorded on the Service.
+    """Return the Service's UID and the address for each wait that 0.10.0 has not recorded on the Service.
 
     `conflicts` are the Events `foreignAnswer`, and `announcements` the Events `nodeAssigned`. A wait counts only if no
     owner has reported the same conflict, and no announcement has followed it.
