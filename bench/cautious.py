@@ -23,6 +23,7 @@ import anyio.to_thread
 from bench.facts import ROOT
 from bench.interruption_series import WAITED_S
 from bench.series import SINGLE_RUN_S
+from bench.valuesfile import merge_values
 from chaos import install
 from chaos.errors import ChaosError
 from chaos.helm import RELEASE
@@ -43,7 +44,7 @@ KUBERNETES_NOTICES_S: Final = 65.0
 """Kubernetes takes a dead node's Pods out of their Services after 40 to 50 s, and later on a busy machine."""
 UNDER_WAY: Final = 2
 """Without the relay, a move also resets a request whose connection has just opened. One step may reset so many."""
-_BLOCK: Final = re.compile(r"<!-- tested: (\S+) -->\n```sh\n(.*?)```", re.DOTALL)
+_BLOCK: Final = re.compile(r"<!-- tested: (\S+) -->\n```yaml\n(.*?)```\n\n```sh\n(.*?)```", re.DOTALL)
 _CAPABILITIES: Final = {12: "NET_ADMIN", 13: "NET_RAW"}
 _PROGRAMS: Final = "programs"
 _PAUSE_S: Final = 3.0
@@ -69,13 +70,14 @@ class Step:
     leaves: Parts
 
 
-def commands() -> Mapping[str, str]:
-    """The page's blocks of commands, by the name in the comment before each."""
-    return dict(_BLOCK.findall(PAGE.read_text(encoding="utf-8")))
+def commands() -> Mapping[str, tuple[str, str]]:
+    """The values and the commands of each of the page's steps, by the name in the comment before it."""
+    steps = _BLOCK.findall(PAGE.read_text(encoding="utf-8"))
+    return {name: (values, script) for name, values, script in steps}
 
 
 async def _run_shell(site: Site, script: str) -> None:
-    """Run commands in the checkout, with the variables that the guide sets for a chart from there."""
+    """Run commands beside the values file, with the variables that the guide sets for a chart from the checkout."""
     home = site.lab.run_dir
     environment = (
         f"PATH={home / _PROGRAMS}:{tool_environment()['PATH']}",
@@ -85,7 +87,13 @@ async def _run_shell(site: Site, script: str) -> None:
         f"CHART={home}/vipring-{__version__}.tgz",
         f"VERSION={__version__}",
     )
-    await run_tool(["env", "-i", f"--chdir={ROOT}", *environment, "sh", "-ec", script])
+    await run_tool(["env", "-i", f"--chdir={home}", *environment, "sh", "-ec", script])
+
+
+async def _follow_page(site: Site, block: str) -> None:
+    values, script = commands()[block]
+    merge_values(site.lab.run_dir, values)
+    await _run_shell(site, script)
 
 
 async def _install(site: Site) -> None:
@@ -94,12 +102,13 @@ async def _install(site: Site) -> None:
     for name, version in (("helm", site.variant.helm or "helm4"), ("kubectl", "kubectl")):
         program = await anyio.to_thread.run_sync(tool, version)
         (programs / name).symlink_to(program)
-    await _run_shell(site, 'helm package manifests/chart --destination "$HOME"')
-    await _run_shell(site, commands()["install"])
+    (site.lab.run_dir / "manifests").symlink_to(ROOT / "manifests")
+    await _run_shell(site, "helm package manifests/chart")
+    await _follow_page(site, "install")
 
 
 async def _change(site: Site, *, block: str) -> None:
-    await _run_shell(site, commands()[block])
+    await _follow_page(site, block)
     await site.settled()
 
 

@@ -21,6 +21,12 @@ NAMESPACE = "metallb-system"
 VERSIONS = ("helm3", "helm4")
 
 
+def are_values(text: str) -> bool:
+    """Whether a block of YAML holds values of the chart, and no Kubernetes object."""
+    first = next(yaml.safe_load_all(text))
+    return isinstance(first, dict) and first.keys() <= VALUES.keys()
+
+
 def objects(text: str) -> dict[str, dict]:
     """The objects of a YAML text, by KIND/NAME."""
     found = [each for each in yaml.load_all(text, yaml.CSafeLoader) if each]

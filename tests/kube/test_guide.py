@@ -7,14 +7,18 @@ import subprocess
 import sys
 import threading
 from collections.abc import Iterator
+from functools import reduce
 from pathlib import Path
 
 import pytest
+import yaml
 from anyio.from_thread import start_blocking_portal
 
+from bench import valuesfile
+from chaos.lab.apiserver.patch import merge_patch
 from chaos.lab.kubernetes.plane import HOUSEKEEPING, ControlPlane
 from chaos.lab.pods import images
-from tests.chart.helm import CHART, MANIFESTS, NAMESPACE, Helm
+from tests.chart.helm import CHART, MANIFESTS, NAMESPACE, Helm, are_values
 from tests.contract.kubectl import Kubectl
 from tests.kube import metallb_chart
 from tests.kube.nodeless import DEADLINE_S, report_pods_ready
@@ -32,14 +36,24 @@ OFFLINE = ("export ", "helm ", "kubectl apply -f manifests/namespace.yaml", "kub
 USUAL = ("node-failure", "websites", "routine-tasks", "upgrade")
 
 
+class Values(str):
+    """A block of YAML that the reader merges into the values file."""
+
+    __slots__ = ()
+
+
 def commands(page: str, section: str = "") -> list[str]:
-    """The commands of a page or of one section, without its subsections."""
+    """The commands and the Values of a page or of one section, without its subsections."""
     text = (DOCS / f"guide/{page}.md").read_text()
     if section:
         text = text.split(f"# {section}\n")[1].partition("\n##")[0]
-    blocks = re.findall(r"^```(\w*)\n(.*?)^```", text, re.DOTALL | re.MULTILINE)
-    script = "".join(block for language, block in blocks if language in ("", "sh"))
-    return [line for line in script.replace("\\\n", "").splitlines() if line.startswith(OFFLINE)]
+    steps: list[str] = []
+    for language, block in re.findall(r"^```(\w*)\n(.*?)^```", text, re.DOTALL | re.MULTILINE):
+        if language in ("", "sh"):
+            steps += (line for line in block.replace("\\\n", "").splitlines() if line.startswith(OFFLINE))
+        elif language == "yaml" and are_values(block):
+            steps.append(Values(block))
+    return steps
 
 
 class Shell:
@@ -65,6 +79,9 @@ class Shell:
 
     def run(self, *lines: str) -> None:
         for line in lines:
+            if isinstance(line, Values):
+                valuesfile.merge_values(self.directory, line)
+                continue
             if line.startswith(("helm install", "helm upgrade")):
                 self._refuses_an_empty_version(line)
             done = self.attempt(line)
@@ -83,6 +100,9 @@ class Shell:
     def releases(self) -> list[tuple[str, str, str]]:
         listed = json.loads(self.helm("list", "--output=json"))
         return [(release["chart"], release["status"], release["revision"]) for release in listed]
+
+    def values(self) -> dict:
+        return json.loads(self.helm("get", "values", self.variables["RELEASE"], "--output=json"))
 
     def runs(self, chart: str) -> bool:
         return [release[:2] for release in self.releases()] == [(chart, "deployed")]
@@ -147,16 +167,28 @@ def test_the_tests_below_cover_every_page_with_a_helm_command() -> None:
     assert pages == {"install", *USUAL, "uninstall", "start-cautiously", "from-metallb"}
 
 
+def test_every_installation_and_upgrade_passes_only_the_values_file() -> None:
+    lines = [line for page in GUIDE for line in commands(page.stem)]
+    changes = [line for line in lines if re.match(r'helm (install|upgrade) .*"\$\{RELEASE', line)]
+    assert changes
+    for line in changes:
+        assert re.findall(r" (-f \S+|--values|--set|--re\S+-values)", line) == [f"-f {valuesfile.NAME}"], line
+
+
 @pytest.mark.slow(seconds=70)
 def test_from_the_installation_to_the_removal(shell: Shell) -> None:
-    shell.run(*commands("install", "Install the chart"))
+    steps = commands("install", "Install the chart")
+    shell.run(*steps)
+    (shell.directory / valuesfile.NAME).unlink()
+    shell.run(*commands("install", "Get the file from a running release"))
     for page in USUAL:
+        steps += commands(page)
         shell.run(*commands(page))
         assert shell.runs(f"vipring-{__version__}")
-    assert json.loads(shell.helm("get", "values", "vipring", "--output=json")) == {
-        "reporter": {"enabled": True},
-        "speaker": {"connectionGracePeriod": "15s", "cordonIsMaintenance": True},
-    }
+        shown = [yaml.safe_load(step) for step in steps if isinstance(step, Values)]
+        assert shell.values() == reduce(merge_patch, shown), page
+    assert shell.values()["reporter"] == {"enabled": True}
+    assert shell.values()["speaker"] == {"connectionGracePeriod": "15s", "cordonIsMaintenance": True}
     shell.run(*commands("uninstall"))
     assert shell.releases() == []
 

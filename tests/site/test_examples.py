@@ -29,7 +29,7 @@ from bench.routers.__main__ import parse as parse_routers
 from bench.switch.__main__ import parse as parse_switch
 from bench.visitors.__main__ import parse as parse_visitors
 from chaos.relay.__main__ import parse as parse_relay
-from tests.chart.helm import CHART, VALUES, Helm
+from tests.chart.helm import CHART, VALUES, Helm, are_values
 from tests.contract.kubectl import Kubectl
 from tests.namespaces import in_user_namespace
 from tests.unit.pages import PAGES, ROOT, name
@@ -46,6 +46,10 @@ ELSEWHERE = {
     ("docs/reference/migration.md", "yaml"): "tests/chart/test_architectures.py",
     ("docs/reference/helm.md", "yaml"): "tests/kube/test_admission.py",
     ("docs/guide/websites.md", "yaml"): "tests/kube/test_reporter_install.py",
+    **{
+        (f"docs/guide/{page}.md", "yaml"): "tests/kube/test_guide.py"
+        for page in ("install", "node-failure", "routine-tasks", "start-cautiously", "uninstall")
+    },
     ("docs/reference/registries.md", "toml"): "tests/kube/test_published.py",
     ("docs/reference/python.md", "python"): "tests/unit/gossip/test_example.py",
     **{
@@ -310,6 +314,15 @@ def test_helm_takes_the_flags_and_each_value_has_an_effect(called: list[list[str
                 continue
             assert helm("template", CHART, *earlier, f"--set={value}") != helm("template", CHART, *earlier)
             earlier.append(f"--set={value}")
+
+
+@pytest.mark.system
+def test_the_chart_knows_every_value_of_the_guide(helm: Helm) -> None:
+    shown = [block for block in BLOCKS if block.page.startswith("docs/guide/") and block.language == "yaml"]
+    values = [yaml.safe_load(block.text) for block in shown if are_values(block.text)]
+    assert values
+    for given in values:
+        assert "vipring.io/ignored-values" not in str(helm.render(given)), given
 
 
 @pytest.mark.system
