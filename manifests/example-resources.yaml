@@ -14,3 +14,5 @@ kind: L2Advertisement
 metadata:
   name: default
   namespace: metallb-system
+spec:
+  ipAddressPools: [default]

@@ -83,6 +83,13 @@ def test_the_first_service_gets_the_address_that_the_tutorial_names():
     assert f"curl http://{address}\n" in (ROOT / "docs/guide/first-service.md").read_text()
 
 
+def test_the_guides_advertisement_leaves_the_pool_of_the_bgp_page_alone():
+    text = "---\n".join(EXAMPLES[name] for name in ("example-resources.yaml", "reference/bgp.md"))
+    planned = json.loads(CliRunner().invoke(app, ["plan", "-f", "-", "--json"], input=text).stdout)
+    protocols = {pool["name"]: pool["protocols"] for pool in planned["pools"]}
+    assert protocols == {"default": ["layer2"], "public": ["bgp"]}
+
+
 def test_every_kind_has_an_example():
     assert {kind.name for kind in CONFIGURING} <= kinds(examples(RESOURCES))
 
