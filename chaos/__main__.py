@@ -1,8 +1,9 @@
-"""`python -m chaos`: list the scenarios, run one."""
+"""`vipring chaos`, which is also `python -m chaos`: lists the scenarios, or runs one."""
 
 from __future__ import annotations
 
 import argparse
+import difflib
 import random
 import sys
 import time
@@ -16,7 +17,7 @@ from chaos.errors import ChaosError
 from chaos.family import Family
 from chaos.lab.errors import LabError
 from chaos.run import Options, nodes_of, run_scenario
-from chaos.scenarios import SCENARIOS
+from chaos.scenarios import FIRST, SCENARIOS
 from cluster.errors import ClusterError
 
 RELAY_CASES = """\
@@ -25,12 +26,12 @@ For failed requests and broken TCP connections through real kube-proxy, see: pyt
 
 EXAMPLES = """\
 examples:
-  python -m chaos list
-  python -m chaos run power-off
-  python -m chaos run power-off --nodes 5 --repeat 20 --json power-off.json
-  python -m chaos run node-returns --repeat 3 --seed 7
-  python -m chaos run api-down-long --lasts 60 --check
-  python -m chaos run power-off --family ipv6
+  vipring chaos list
+  vipring chaos run power-off
+  vipring chaos run power-off --nodes 5 --repeat 20 --json power-off.json
+  vipring chaos run node-returns --repeat 3 --seed 7
+  vipring chaos run api-down-long --lasts 60 --check
+  vipring chaos run power-off --family ipv6
 """
 
 EXIT_CODES = """
@@ -54,36 +55,45 @@ def _family(text: str) -> Family:
         raise argparse.ArgumentTypeError(f"allowed are {', '.join(Family)}, not {text!r}") from None
 
 
-def _parser() -> argparse.ArgumentParser:
+def _scenario(text: str) -> str:
+    if text in SCENARIOS:
+        return text
+    alike = difflib.get_close_matches(text, SCENARIOS, 1)
+    hint = f"did you mean {alike[0]}?" if alike else "allowed are those of `vipring chaos list`"
+    raise argparse.ArgumentTypeError(f"there is no scenario {text!r}; {hint}")
+
+
+def chaos_parser() -> argparse.ArgumentParser:
+    """The parser of `vipring chaos`; --help prints it."""
     parser = argparse.ArgumentParser(
-        prog="python -m chaos",
-        description=f"Inject a fault into a local test cluster, and measure the outage.\n\n{RELAY_CASES}",
-        epilog=EXAMPLES,
-        formatter_class=argparse.RawDescriptionHelpFormatter,
-    )
-    commands = parser.add_subparsers(dest="command", required=True)
-    commands.add_parser("list", help="the scenarios, one a line")
-    run = commands.add_parser(
-        "run",
-        help="run a scenario and report what it cost",
-        description=RELAY_CASES,
+        prog="vipring chaos",
+        description=(
+            "Kill nodes or inject other faults in a local test cluster, and measure the failover.\n"
+            f"No cluster of yours is touched.\n\n{RELAY_CASES}"
+        ),
         epilog=EXAMPLES + EXIT_CODES,
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
-    run.add_argument(
-        "scenario", choices=sorted(SCENARIOS), metavar="SCENARIO", help=", ".join(sorted(SCENARIOS))
+    parser.add_argument(
+        "command",
+        nargs="?",
+        choices=("list", "run"),
+        default="list",
+        help="list the scenarios (default), or run one and report what it cost",
     )
+    parser.add_argument("scenario", nargs="?", type=_scenario, metavar="SCENARIO", help="the scenario to run")
+    run = parser.add_argument_group("options of run")
     run.add_argument(
-        "--nodes", type=_count(2, 60), help="nodes of the lab (default 3, or as many as the scenario needs)"
+        "--nodes", type=_count(2, 60), metavar="N", help="nodes of the lab (default 3, or as many as the scenario needs)"
     )
-    run.add_argument("--repeat", type=_count(1, 1000), default=5, help="runs, all in one lab (default 5)")
+    run.add_argument("--repeat", type=_count(1, 1000), metavar="N", default=5, help="runs, all in one lab (default 5)")
     run.add_argument(
         "--services",
-        type=_count(1, 250),
+        type=_count(1, 250), metavar="N",
         help="services, each with an address (default: the scenario's, mostly 4)",
     )
     run.add_argument(
-        "--rate", type=_count(50, 1000), help="echoes a second (default: the scenario's, mostly 250)"
+        "--rate", type=_count(50, 1000), metavar="N", help="echoes a second (default: the scenario's, mostly 250)"
     )
     run.add_argument(
         "--lasts",
@@ -102,7 +112,7 @@ def _parser() -> argparse.ArgumentParser:
         "--check", action="store_true", help="end with code 3 when a promise of the scenario was not kept"
     )
     run.add_argument(
-        "--seed", type=_count(0, 2**63), help="makes the same choices again (default: a random one)"
+        "--seed", type=_count(0, 2**63), metavar="N", help="makes the same choices again (default: a random one)"
     )
     run.add_argument(
         "--keep",
@@ -117,16 +127,27 @@ def _parser() -> argparse.ArgumentParser:
     return parser
 
 
+def _list() -> None:
+    """Print one scenario a line, for scripts. Everything else goes to standard error."""
+    others = [name for name in SCENARIOS if name not in FIRST]
+    headings = {"Begin with one of these, as in `vipring chaos run power-off`:": FIRST, "\nThe others:": others}
+    for heading, names in headings.items():
+        print(heading, file=sys.stderr)
+        for name in names:
+            print(f"{name:22} {SCENARIOS[name].summary}")
+        sys.stdout.flush()
+    print(f"\n{RELAY_CASES}\n\nIf you are new here, begin with: vipring chaos run power-off", file=sys.stderr)
+
+
 def main(argv: list[str] | None = None) -> int:
     """Run the command line; 0 when every run counted, 1 when one failed, 2 for wrong usage, 3 as --check says."""
-    args = _parser().parse_args(argv)
+    parser = chaos_parser()
+    args = parser.parse_intermixed_args(argv)
     if args.command == "list":
-        for name, scenario in SCENARIOS.items():
-            print(f"{name:22} {scenario.summary}")
-        # Standard output keeps one scenario a line, for scripts.
-        sys.stdout.flush()
-        print(f"\n{RELAY_CASES}", file=sys.stderr)
+        _list()
         return 0
+    if args.scenario is None:
+        parser.error("run needs a SCENARIO, such as power-off; `vipring chaos list` has all of them")
     began = time.monotonic()
 
     def say(line: str) -> None:

@@ -31,7 +31,7 @@ from chaos.scenarios.model import Scenario
 
 
 def _all() -> Iterable[Scenario]:
-    """Yield all scenarios in the order in which lists and tables show them."""
+    """Yield all scenarios in the order in which tables show them."""
     yield from power_off.SCENARIOS
     yield deaf_host.SCENARIO
     yield from kill_speaker.SCENARIOS
@@ -59,3 +59,6 @@ def _all() -> Iterable[Scenario]:
 
 
 SCENARIOS: dict[str, Scenario] = {scenario.name: scenario for scenario in _all()}
+
+FIRST = ("power-off", "power-off-two", "node-returns", "kill-speaker", "maintenance", "rolling-restart")
+"""The scenarios with which `vipring chaos list` begins. They show everyday events, and need no router."""

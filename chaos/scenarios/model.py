@@ -62,7 +62,7 @@ class Scenario:
 
     name: str
     summary: str
-    """The scenario's line in `python -m chaos list`."""
+    """The scenario's line in `vipring chaos list`."""
     fault: Fault
     before: Act = nothing
     after: Act = nothing

@@ -113,10 +113,7 @@ SCENARIOS = (
     replace(
         OFF,
         name="power-off",
-        summary=(
-            "the owner's data and management ports go dead in one step, "
-            "carrier stays up, then all its processes die"
-        ),
+        summary="the node that owns an address loses power, and the switch still sees a carrier",
         promise=WITHIN_A_SECOND,
         typical={"outage_s": 0.65},
         in_tests=True,
@@ -124,7 +121,7 @@ SCENARIOS = (
     replace(
         OFF,
         name="power-off-three",
-        summary="the same with --fast-lane-misses=3 on all speakers",
+        summary="power-off with --fast-lane-misses=3 on all speakers",
         speaker_flags=("--fast-lane-misses=3",),
         promise=WITHIN_A_SECOND,
         typical={"outage_s": 0.55},

@@ -36,7 +36,7 @@ def modules_load() -> None:
 
 def commands_have_help() -> None:
     group = typer.main.get_command(cli.app)
-    for name in group.commands.keys() - {"demo", "lab"}:
+    for name in group.commands.keys() - {"demo", "chaos", "lab"}:
         with contextlib.redirect_stdout(io.StringIO()) as shown, contextlib.suppress(SystemExit):
             group([name, "--help"], prog_name="vipring")
         assert f"usage: vipring {name}" in shown.getvalue().lower(), name

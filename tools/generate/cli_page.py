@@ -48,7 +48,7 @@ def _argparse_rows(parser: argparse.ArgumentParser) -> Iterator[str]:
     by_text: dict[tuple[str, str], list[str]] = {}
     # argparse has no public list of a parser's arguments.
     for each in parser._actions:  # noqa: SLF001
-        if each.dest != "help":
+        if each.option_strings and each.dest != "help":
             by_text.setdefault((str(each.metavar or ""), each.help or ""), []).extend(each.option_strings)
     return (_row(names, value, text) for (value, text), names in by_text.items())
 

@@ -2,6 +2,7 @@
 
 import typer
 
+from chaos.__main__ import chaos_parser
 from chaos.demo import demo_parser
 from chaos.lab.__main__ import lab_parser
 from vipring.cli import app
@@ -9,6 +10,7 @@ from vipring.daemon.flags import controller_parser, reporter_parser, speaker_par
 
 PARSERS = {
     "demo": demo_parser,
+    "chaos": chaos_parser,
     "lab": lab_parser,
     "speaker": speaker_parser,
     "controller": controller_parser,

@@ -5,10 +5,12 @@ import sys
 from collections.abc import Callable
 
 import pytest
+from typer.testing import CliRunner
 
 from chaos import demo
 from chaos.__main__ import RELAY_CASES, main
-from chaos.scenarios import SCENARIOS
+from chaos.scenarios import FIRST, SCENARIOS
+from vipring.cli import app
 
 pytestmark = pytest.mark.slow(seconds=1)
 
@@ -18,7 +20,9 @@ def test_list_names_every_scenario(capsys: pytest.CaptureFixture[str]) -> None:
     listed, hint = capsys.readouterr()
     lines = listed.splitlines()
     assert "python -m chaos.relay" in hint
-    assert [line.split()[0] for line in lines] == list(SCENARIOS)
+    names = [line.split()[0] for line in lines]
+    assert sorted(names) == sorted(SCENARIOS)
+    assert tuple(names[: len(FIRST)]) == FIRST
     assert {"power-off", "hang-responder", "ring-cut-all", "api-down-long"} <= SCENARIOS.keys()
     assert all(SCENARIOS[line.split()[0]].summary in line for line in lines)
 
@@ -26,7 +30,8 @@ def test_list_names_every_scenario(capsys: pytest.CaptureFixture[str]) -> None:
 @pytest.mark.parametrize(
     ("arguments", "complaint"),
     [
-        (["run", "power-of"], "power-off"),
+        (["run", "power-of"], "did you mean power-off?"),
+        (["run", "--nodes", "5", "zzz"], "allowed are those of `vipring chaos list`"),
         (["run", "power-off", "--nodes", "1"], "argument --nodes: allowed are 2 to 60, not '1'"),
         (["run", "power-off", "--repeat", "x"], "argument --repeat: allowed are 1 to 1000, not 'x'"),
         (["run", "power-off", "--services", "0"], "argument --services: allowed are 1 to 250, not '0'"),
@@ -34,7 +39,8 @@ def test_list_names_every_scenario(capsys: pytest.CaptureFixture[str]) -> None:
             ["run", "power-off", "--family", "ipv5"],
             "argument --family: allowed are ipv4, ipv6, dual, not 'ipv5'",
         ),
-        ([], "command"),
+        (["run"], "run needs a SCENARIO"),
+        (["power-off"], "choose from"),
     ],
 )
 def test_wrong_usage_names_the_option_and_what_is_allowed(
@@ -82,5 +88,13 @@ def test_python_m_chaos_runs() -> None:
     done = subprocess.run(
         [sys.executable, "-m", "chaos", "list"], capture_output=True, text=True, check=False
     )
-    assert (done.returncode, done.stderr.strip()) == (0, RELAY_CASES)
+    assert done.returncode == 0
+    assert RELAY_CASES in done.stderr
     assert "power-off" in done.stdout
+
+
+def test_the_help_of_vipring_leads_to_the_list() -> None:
+    runner = CliRunner()
+    assert "\n  chaos " in runner.invoke(app, ["--help"]).stdout
+    assert "vipring chaos run power-off" in runner.invoke(app, ["help", "chaos"]).stdout
+    assert runner.invoke(app, ["chaos"]).stdout.startswith("power-off ")

@@ -90,8 +90,8 @@ def test_the_help_has_sections_and_standard_words():
     assert re.findall(r"^(\w.*) Commands:\n  (\w+)", page, re.MULTILINE)[0] == ("Diagnostic", "status")
     assert "...\n" not in page.partition("Commands:")[2]
     commands = re.findall(r"^  ([a-z][a-z-]+)  ", page.partition("Commands:")[2], re.MULTILINE)
-    # These four have argparse's help.
-    for command in set(commands) - {"speaker", "controller", "reporter", "demo", "lab"}:
+    # These have argparse's help.
+    for command in set(commands) - {"speaker", "controller", "reporter", "demo", "chaos", "lab"}:
         own = run(command, "-h").stdout
         assert own == run("help", command).stdout
         assert own.startswith(f"Usage: vipring {command} ")
