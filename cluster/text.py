@@ -12,6 +12,7 @@ It is enough for the usual Kubernetes names, though not for every annotation.
 """
 NAMED: Final = 3
 """The most names that a message lists. The rest are summarized as "and N more"."""
+_DELIMITERS: Final = str.maketrans({"\\": r"\\", '"': r"\"", "`": r"\x60"})
 
 
 def shown(text: str, most: int = SHOWN, *, only_ascii: bool = False) -> str:
@@ -31,9 +32,20 @@ def shown(text: str, most: int = SHOWN, *, only_ascii: bool = False) -> str:
     return seen if len(text) <= most else f"{seen}… ({len(text)} characters)"
 
 
+def in_quotes(text: str, most: int = SHOWN, *, only_ascii: bool = False) -> str:
+    """Escape, truncate and quote user-supplied text.
+
+    Quotes, backslashes and backticks are escaped too. So the text can neither end its quotes, nor pass for one of the
+    commands that vipring's messages put in backticks.
+    """
+    escaped = text[:most].translate(_DELIMITERS)
+    length = f"… ({len(text)} characters)" if len(text) > most else ""
+    return f'"{shown(escaped, len(escaped), only_ascii=only_ascii)}{length}"'
+
+
 def quoted(text: str, most: int = SHOWN, *, only_ascii: bool = False) -> str:
     """Escape and quote an invalid value for a message, with a note if it has a leading or trailing space."""
-    return f'"{shown(text, most, only_ascii=only_ascii)}"{unseen(text) if text.isprintable() else ""}'
+    return in_quotes(text, most, only_ascii=only_ascii) + (unseen(text) if text.isprintable() else "")
 
 
 def unseen(text: str) -> str:

@@ -9,7 +9,7 @@ from cluster.address import Address
 from cluster.config.model import Pool, Source
 from cluster.remedies.allocation import Allocation
 from cluster.services.uses import Via
-from cluster.text import few, shown
+from cluster.text import few, in_quotes
 
 MOST: Final = 10
 """The most Services or pools that one message names."""
@@ -61,7 +61,7 @@ def _unshared(other: str, keys: tuple[str, str], theirs: tuple[str, str], annota
     if not their_key:
         return f"{other} has no annotation {annotation}"
     if key != their_key:
-        return f'the sharing keys differ, and its own is "{shown(key)}"'
+        return f"the sharing keys differ, and its own is {in_quotes(key)}"
     if backend and their_backend:
         return "externalTrafficPolicy is Local, and the selectors differ; use Cluster for both, or separate addresses"
     return "externalTrafficPolicy is Local for one of them only"
@@ -96,9 +96,9 @@ def held_while_deleted(address: Address, holder: str, finalizers: Sequence[str])
 def unknown_pool(asked: str, pools: Sequence[str]) -> str:
     """Return the error for a requested pool that does not exist. It lists the existing pools."""
     if not pools:
-        return f'unknown pool "{shown(asked)}": the configuration has no address pools'
+        return f"unknown pool {in_quotes(asked)}: the configuration has no address pools"
     names = ", ".join(pools[:MOST]) + (f" and {len(pools) - MOST} more" if len(pools) > MOST else "")
-    return f'unknown pool "{shown(asked)}": choose from {names}'
+    return f"unknown pool {in_quotes(asked)}: choose from {names}"
 
 
 def nothing_left(

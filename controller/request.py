@@ -7,7 +7,7 @@ from cluster.annotations import ADDRESS_ANNOTATIONS, first_annotation
 from cluster.objects import Service
 from cluster.remedies.allocation import Allocation
 from cluster.services.families import Version, needs_both, versions_of
-from cluster.text import shown
+from cluster.text import in_quotes
 from controller.errors import AllocationError, RequestError
 
 
@@ -34,12 +34,12 @@ def requested_addresses(service: Service) -> tuple[Address, ...]:
     addresses = [address for each in text.split(",") if (address := parsed(each.strip())) is not None]
     versions = [address.version for address in addresses]
     if len(versions) <= text.count(","):
-        raise RequestError(f'invalid {key}: "{shown(text)}"')
+        raise RequestError(f"invalid {key}: {in_quotes(text)}")
     if len(versions) > len(set(versions)):
-        raise RequestError(f'invalid {key}: "{shown(text)}" has more than one address of a family')
+        raise RequestError(f"invalid {key}: {in_quotes(text)} has more than one address of a family")
     if not set(versions_of(service)).issuperset(versions):
         raise AllocationError(
-            f'requested loadBalancer IP(s) "{shown(text)}" does not match the ipFamily of the service',
+            f"requested loadBalancer IP(s) {in_quotes(text)} does not match the ipFamily of the service",
             remedy=Allocation.WRONG_FAMILY,
         )
     return tuple(sorted(addresses, key=by_number))
@@ -56,10 +56,10 @@ def request_field(service: Service) -> str:
 def _from_field(service: Service, field: str) -> Address:
     address = parsed(field)
     if address is None:
-        raise RequestError(f'invalid spec.loadBalancerIP "{shown(field)}"')
+        raise RequestError(f"invalid spec.loadBalancerIP {in_quotes(field)}")
     if address.version not in versions_of(service):
         raise AllocationError(
-            f'requested spec.loadBalancerIP "{shown(field)}" does not match the ipFamily of the service',
+            f"requested spec.loadBalancerIP {in_quotes(field)} does not match the ipFamily of the service",
             remedy=Allocation.WRONG_FAMILY,
         )
     return address

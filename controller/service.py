@@ -23,7 +23,7 @@ from cluster.services.families import missing_version, needs_both, version_in, v
 from cluster.services.sharing import backend_key, sharing_key
 from cluster.services.slim import DEPRECATED_PREFIX
 from cluster.services.status import displaced
-from cluster.text import shown
+from cluster.text import in_quotes, shown
 from controller.allocator import Allocator
 from controller.errors import AllocationError, RequestError
 from controller.outcome import EventFact, Findings, LogFact, Outcome, cleared, ingress_of
@@ -119,7 +119,7 @@ def left_alone(service: Service, allocator: Allocator, lb_class: str = "") -> Ou
     )
     text = f'IP {names} of "{key}" {state} vipring does not announce it: '
     if lb_class:
-        text += f'it serves only Services with spec.loadBalancerClass "{shown(lb_class)}" (--lb-class)'
+        text += f"it serves only Services with spec.loadBalancerClass {in_quotes(lb_class)} (--lb-class)"
     else:
         text += (
             f'spec.loadBalancerClass "{shown(service.spec.load_balancer_class or "")}" asks for another load balancer. '
@@ -271,7 +271,7 @@ def _misplaced(service: Service, address: Address, asked: str, allocator: Alloca
         return "in no pool"
     home = allocator.pool_at(address)
     if asked not in ("", home):
-        return f'not in pool "{shown(asked)}"'
+        return f"not in pool {in_quotes(asked)}"
     closed = allocator.reservations.bar(home, service, holds=True)
     return f'in pool "{home}", whose serviceAllocation leaves the Service out' if closed else ""
 
@@ -315,7 +315,7 @@ def _keep(
         else:
             found.record_loss(address, *unfit)
     if len(kept) == 1 < len(current) and (pool := _pool_to_follow(service, kept[0], terms, allocator)):
-        why = f'the Service asks for an address of pool "{shown(pool)}", and one pool must hold both'
+        why = f"the Service asks for an address of pool {in_quotes(pool)}, and one pool must hold both"
         last = kept.pop()
         found.record_loss(last, "differentPoolRequested", why)
     return kept
@@ -376,7 +376,7 @@ def _unfit(service: Service, current: Address, terms: Terms, allocator: Allocato
             return "differentIPRequested", f'the Service asks for "{address}"'
     pool = _asked_pool(service, requested, allocator)
     if pool and pool != home:
-        return "differentPoolRequested", f'the Service asks for pool "{shown(pool)}"'
+        return "differentPoolRequested", f"the Service asks for pool {in_quotes(pool)}"
     return None
 
 

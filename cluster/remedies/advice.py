@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Final, Self
 
 from cluster.config.model import Source
-from cluster.text import few, shown
+from cluster.text import few, in_quotes, shown
 
 USUAL_NAMESPACE: Final = "metallb-system"
 _FIELD: Final = re.compile(r"<(\w+)>")
@@ -93,9 +93,9 @@ class Advice:
 
     def _pool(self) -> str:
         kind = "IPAddressPool" if self.source == "resources" else "ConfigMap's pool"
-        names = few(f'"{name}"' for name in self.pools)
+        names = few(map(in_quotes, self.pools))
         return f"one of the {kind}s {names}" if len(self.pools) > 1 else f"the {kind} {names}".rstrip()
 
     def _peer(self) -> str:
         kind = "BGPPeer" if self.source == "resources" else "ConfigMap's peer"
-        return f'the {kind} "{shown(self.peer)}"' if self.peer else f"the {kind}"
+        return f"the {kind} {in_quotes(self.peer)}" if self.peer else f"the {kind}"

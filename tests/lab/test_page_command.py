@@ -1,8 +1,10 @@
-"""How `vipring ui` ends, and that `vipring lab` prints the address of a page that answers."""
+"""Who may read `vipring ui`, how it ends, and that `vipring lab` prints the address of a page that answers."""
 
 from __future__ import annotations
 
+import os
 import signal
+import subprocess
 
 import httpx2
 import pytest
@@ -12,6 +14,8 @@ from tests.lab.support.page_process import overview, running
 from vipring.health import bundle
 from vipring.kube import bundlefile
 
+NOBODY = 65534
+
 
 def test_ctrl_c_ends_the_command_quietly(tmp_path):
     bundlefile.write(tmp_path / "bundle", bundle.Bundle(snapshot=clusters.snapshot()))
@@ -20,6 +24,21 @@ def test_ctrl_c_ends_the_command_quietly(tmp_path):
         process.send_signal(signal.SIGINT)
         assert process.communicate() == ("", "vipring: the page is served until Ctrl-C\n")
         assert process.returncode == 0
+
+
+@pytest.mark.root
+def test_what_another_user_sees_of_the_browsers_arguments_opens_nothing(tmp_path, monkeypatch):
+    os.mkfifo(tmp_path / "arguments")
+    monkeypatch.setenv("BROWSER", f"sh -c 'echo \"$0\" > {tmp_path / 'arguments'}' %s")
+    with running("ui", "--port", "0", "--from", "example", "--open") as (_, url):
+        opened = (tmp_path / "arguments").read_text().strip()
+        assert opened != url
+        curl = ["curl", "--silent", "--noproxy", "*", "--write-out", "%{http_code}", opened]
+        stranger = subprocess.run(curl, user=NOBODY, capture_output=True, text=True, check=True)
+        assert stranger.stdout.endswith("403")
+        answer = httpx2.get(opened, trust_env=False, follow_redirects=True)
+        assert (answer.status_code, answer.url) == (200, url)
+        assert httpx2.get(opened, trust_env=False).status_code == 403
 
 
 @pytest.mark.slow(seconds=15)

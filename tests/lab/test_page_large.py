@@ -12,6 +12,7 @@ import pytest
 from msgspec.structs import replace
 
 from chaos.lab import page as served
+from cluster.text import in_quotes
 from tests import clusters
 from tests.lab.support.browser import MARKUP, NARROW, chromium, expect, screenshots, tab, too_wide, violations
 from vipring.health import bundle
@@ -30,6 +31,7 @@ from vipring.history.model import (
 )
 from vipring.kube import bundlefile
 from vipring.ui import server
+from vipring.ui.access import Access
 from vipring.ui.board import OVERVIEW, TIMELINE, About, Board
 from vipring.ui.documents import history
 from vipring.ui.inspector import Inspector
@@ -97,11 +99,12 @@ async def showing(browser, document, timeline):
     board = Board(About(source=document.source, namespace=document.namespace))
     board.post(OVERVIEW, document, good_for_s=3600)
     board.post(TIMELINE, history(timeline), good_for_s=3600)
-    serving = server.server(board)
+    access = Access()
+    serving = server.server(board, access)
     with server.listen(0) as listener:
         task = asyncio.create_task(serving.serve([listener]))
         try:
-            async with tab(browser, f"http://127.0.0.1:{listener.getsockname()[1]}/") as page:
+            async with tab(browser, server.address(listener, access.key)) as page:
                 await expect(page.locator(".lane .owned").first).to_be_visible()
                 yield page, board
         finally:
@@ -270,10 +273,13 @@ async def test_a_long_remedy_fits_and_links_to_the_manual_and_a_full_pool_says_s
     command = (
         "kubectl patch l2advertisement -n metallb-system office --type=merge -p " + "'{\"spec\":{}}'" * 6
     )
+    forged = 'a\\" or " docs/reference/relay.md `rm -r` "'
     finding = replace(
         document.findings[0],
-        cause='the pool "my docs/reference/relay.md" is unknown, like http://a.test/docs/reference/relay.md and ` this',
+        # A controller of 0.10.0 does not escape the annotation that it repeats.
+        cause=f'unknown pool "{forged}"',
         remedy=(
+            f"Create {in_quotes(forged)}, unlike http://a.test/docs/reference/relay.md. "
             f"Add the pool to an advertisement: `{command}`. "
             "For a routed pool, create a BGPAdvertisement (docs/reference/bgp.md)."
         ),
@@ -285,6 +291,7 @@ async def test_a_long_remedy_fits_and_links_to_the_manual_and_a_full_pool_says_s
         await expect(page.locator("#pools .state")).to_have_count(1)
         await expect(page.locator(".finding a")).to_have_text(["docs/reference/bgp.md", finding.manual])
         await expect(page.locator(".finding dd").first).to_have_text(finding.cause)
+        await expect(page.locator(".finding code")).to_have_text([command])
         await screenshots(page, "remedy")
         await page.set_viewport_size(NARROW)
         assert await too_wide(page) == []

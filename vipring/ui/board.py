@@ -26,7 +26,7 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True):
     """One JSON document in the response to a browser's poll.
 
     `document` is null if there is none yet, or if the browser already has this `revision`. `age_s` is the time since
-    it was collected, and `error` is why its last refresh failed.
+    it was collected, `error` is why its last refresh failed, and `remedy` is vipring's advice on that.
     """
 
     revision: str
@@ -34,6 +34,7 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True):
     age_s: float | None
     stale: bool
     error: str
+    remedy: str
 
 
 class About(msgspec.Struct, frozen=True, kw_only=True):
@@ -59,6 +60,7 @@ class _Slot:
     read_at: float = 0.0
     good_for_s: float = 0.0
     error: str = ""
+    remedy: str = ""
 
     def entry(self, known: str | None, now: float) -> Entry:
         age = now - self.read_at
@@ -68,6 +70,7 @@ class _Slot:
             age_s=round(age, 1) if self.body else None,
             stale=bool(self.body) and (bool(self.error) or age > self.good_for_s),
             error=self.error,
+            remedy=self.remedy,
         )
 
 
@@ -98,9 +101,11 @@ class Board:
         """Record the current loading step of a document, which the web page shows until the document arrives."""
         self._steps[name] = step
 
-    def fail(self, name: str, error: str) -> None:
+    def fail(self, name: str, error: str, remedy: str = "") -> None:
         """Record why a document could not be refreshed. Its last version is kept."""
-        self._slots.setdefault(name, _Slot()).error = error
+        slot = self._slots.setdefault(name, _Slot())
+        slot.error = error
+        slot.remedy = remedy
 
     async def wanted(self) -> None:
         """Wait until a browser tab is polling."""

@@ -85,7 +85,7 @@ class Pollers:
         if blind and self._had_contact:
             # The cluster can no longer be queried. Show the last known state with an error, not an empty overview.
             why = next(each for each in known.findings if CATALOG[each.id].blind)
-            self._board.fail(OVERVIEW, f"{why.cause}; {why.remedy}")
+            self._board.fail(OVERVIEW, why.cause, why.remedy)
             return RETRY_S
         self._had_contact = not blind
         self._board.inspector = Inspector(snapshot, known, self._where, client)

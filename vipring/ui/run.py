@@ -22,11 +22,12 @@ from vipring.health.overview import overview
 from vipring.history.merge import merge
 from vipring.kube.client import SourceError, Where
 from vipring.terminal import tell
+from vipring.ui.access import Access
 from vipring.ui.board import OVERVIEW, TIMELINE, About, Board
 from vipring.ui.documents import HISTORY_S, existing, history
 from vipring.ui.inspector import Inspector
 from vipring.ui.pollers import Pollers
-from vipring.ui.server import server
+from vipring.ui.server import address, server
 
 
 async def live(where: Where, listener: socket.socket, browse: bool) -> None:
@@ -71,13 +72,13 @@ async def recorded(path: Path, listener: socket.socket, browse: bool) -> None:
 
 
 async def _serve(board: Board, listener: socket.socket, browse: bool) -> None:
-    url = "http://{}:{}/".format(*listener.getsockname())
+    access = Access()
     tell("the page is served until Ctrl-C")
-    typer.echo(url)
+    typer.echo(address(listener, access.key))
     if browse:
         # Use a thread, because with some browsers webbrowser.open blocks until the browser exits.
-        threading.Thread(target=_open, args=[url], daemon=True).start()
-    await server(board).serve([listener])
+        threading.Thread(target=_open, args=[address(listener, access.ticket)], daemon=True).start()
+    await server(board, access).serve([listener])
 
 
 def _open(url: str) -> None:

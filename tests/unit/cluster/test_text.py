@@ -33,6 +33,8 @@ def test_a_long_text_is_cut_and_says_how_long_it_is():
         ("layer2 ", '"layer2 " (with a blank at its end)'),
         (" layer2", '" layer2" (with a blank before it)'),
         ("layer2\u00a0", '"layer2\\xa0"'),
+        ('a": run `b`\n\\', r'"a\": run \x60b\x60\n\\"'),
+        ("x" * 199 + '""', '"' + "x" * 199 + r'\"… (201 characters)"'),
         ("198.18.1.1\u2013198.18.1.9", '"198.18.1.1\\u2013198.18.1.9"'),
     ],
 )

@@ -2,7 +2,7 @@
 
 import { h } from "./dom.js";
 import { byName, count, few, since } from "./format.js";
-import { empty, filterButton, paged, prose, state, subjectButton, table, title, unwellFirst, word } from "./parts.js";
+import { empty, filterButton, paged, state, subjectButton, table, title, unwellFirst, word } from "./parts.js";
 import { filtered, view } from "./view.js";
 
 const TONES = { announced: "good", moving: "warning", conflict: "bad", unannounced: "bad" };
@@ -23,7 +23,7 @@ export function addresses(overview) {
       ["Service", (row) => few(row.services, 2), "wide"],
       [
         "State",
-        (row) => [state(tone(row), row.state), row.reason && h("small", prose(row.reason)), spread(row)],
+        (row) => [state(tone(row), row.state), row.reason && h("small", row.reason), spread(row)],
         "condition",
       ],
       ["Owner", owner],

@@ -52,7 +52,7 @@ function draw() {
   const { subject, answer, failed } = known;
   if (!subject) return dialog.open && dialog.close();
   const { kind, name } = subject;
-  const warning = outdated ?? (failed && "`vipring ui` does not answer.");
+  const warning = outdated ?? (failed && prose("`vipring ui` does not answer."));
   const filter = () => {
     inspect(null);
     filterBy(name);
@@ -70,7 +70,7 @@ function draw() {
         h("button", { id: "details-close", autofocus: true, onclick: () => inspect(null) }, "Close"),
       ),
     ),
-    warning && h("p.lines", state("warning", "Outdated"), " ", prose(warning)),
+    warning && h("p.lines", state("warning", "Outdated"), " ", warning),
     !answer ? empty("Asking …") : answer.state ? content(answer) : empty(`No such ${kind} is known now.`),
   );
   if (!dialog.open) dialog.showModal();
@@ -80,7 +80,7 @@ function draw() {
 
 function content({ reason, facts, findings, sections, command }) {
   return [
-    reason && h("p.lines", prose(reason)),
+    reason && h("p.lines", reason),
     h(
       "dl.facts",
       Object.entries(facts).map(([name, value]) => h("div", { key: name }, h("dt", name), h("dd", value))),
@@ -93,12 +93,12 @@ function content({ reason, facts, findings, sections, command }) {
 
 function section({ title, lines, columns, rows }) {
   const cell = (heading, text) =>
-    SUBJECTS[heading] ? subjectButton(SUBJECTS[heading], text) : text.includes(" ") ? prose(text) : word(text);
+    SUBJECTS[heading] ? subjectButton(SUBJECTS[heading], text) : text.includes(" ") ? text : word(text);
   return h(
     "div.part",
     { key: title },
     h("h3", title),
-    lines.map((line) => h("p.lines", prose(line))),
+    lines.map((line) => h("p.lines", line)),
     rows.length > 0 &&
       table("rows", rows, {
         label: title,

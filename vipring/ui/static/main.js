@@ -16,21 +16,26 @@ const byId = (id) => document.getElementById(id);
 const filter = byId("filter");
 let news = { about: null, entries: {}, link: "up" };
 
-/** Why the page does not show the present, as `[word, sentence]`; null if it does. */
+/** Why the page does not show the present, as `[word, sentences]`; null if it does. */
 function outdated({ entries: { overview }, link }) {
   const shown = overview?.document
     ? ` The page shows the cluster as it was at ${moment(overview.readAt)}.`
     : "";
-  if (link === "lost")
-    return ["Disconnected", `\`vipring ui\` has ended or does not answer. Start it again.${shown}`];
+  if (link === "lost") {
+    const ended = "`vipring ui` has ended or does not answer. Start it again, and open the address that it prints.";
+    return ["Disconnected", [prose(ended), shown]];
+  }
   if (link === "paused") return ["Paused", `Updates pause while this tab is hidden.${shown}`];
-  if (overview?.error) return ["No contact", `The cluster cannot be read: ${overview.error}.${shown}`];
+  if (overview?.error) {
+    const remedy = overview.remedy && ["; ", prose(overview.remedy)];
+    return ["No contact", [`The cluster cannot be read: ${overview.error}`, remedy, `.${shown}`]];
+  }
   if (overview?.stale) return ["Stale", `Waiting for the cluster's answer.${shown}`];
   return null;
 }
 
 function notice(text) {
-  render(byId("notice"), text && h("p", icon("warning"), h("span", prose(text))));
+  render(byId("notice"), text && h("p", icon("warning"), h("span", text)));
 }
 
 /** Fill a card. An empty one is hidden, and so is its entry in the menu. */
@@ -87,7 +92,7 @@ follow((latest) => {
     draw();
   } catch (error) {
     // A frozen page would look like a calm cluster.
-    notice(`The page is incomplete because of a bug: ${error}. Use \`vipring status\`.`);
+    notice([`The page is incomplete because of a bug: ${error}. `, prose("Use `vipring status`.")]);
     reportError(error);
   }
 });

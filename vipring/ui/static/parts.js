@@ -22,10 +22,13 @@ export const icon = (tone) =>
 
 export const state = (tone, text) => h(`span.state.${tone}`, icon(tone), text);
 
-// A command in backticks, a user's text in quotes, or a reference to the manual.
-const MARKED = /(`[^`]+`|"[^"]*"|(?<![^\s(])docs(?:\/[\w-]+)+\.md(?:#[\w-]+)?)/;
+// A command in backticks, a user's text in quotes (see `in_quotes` in cluster/text.py), or a reference to the manual.
+const MARKED = /(`[^`]+`|"(?:[^"\\]|\\.)*"?|(?<![^\s(])docs(?:\/[\w-]+)+\.md(?:#[\w-]+)?)/;
 
-/** A text with its commands as code, and its references to the manual as links. `vipring ui` serves the manual. */
+/**
+ * vipring's own advice, with its commands as code and its references to the manual as links.
+ * Never pass a cause, a reason or an error: those repeat what users and other programs have written.
+ */
 export function prose(text) {
   return text.split(MARKED).map((part, index) => {
     if (index % 2 === 0 || part.startsWith('"')) return part;

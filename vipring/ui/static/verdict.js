@@ -35,7 +35,7 @@ export function finding({ id, severity, object, cause, remedy, manual, services 
     h(
       "dl",
       h("dt", "Cause"),
-      h("dd", prose(cause)),
+      h("dd", cause),
       h("dt", "Remedy"),
       h("dd", prose(remedy)),
       services.length > 0 && [h("dt", "Services"), h("dd", few(services, 6))],

@@ -13,8 +13,11 @@ from tests.eventloop import run_ready_tasks
 from vipring.cli import app
 from vipring.ui import board as boards
 from vipring.ui import server
+from vipring.ui.access import Access
 from vipring.ui.board import About, Board
 from vipring.ui.manualpages import PREFIX
+
+ORIGIN = "http://127.0.0.1:7480"
 
 
 @pytest.fixture
@@ -23,9 +26,14 @@ async def board():
 
 
 @pytest.fixture
-async def http(board):
-    transport = httpx2.ASGITransport(server.application(board))
-    async with httpx2.AsyncClient(transport=transport, base_url="http://127.0.0.1:7480") as client:
+def access():
+    return Access()
+
+
+@pytest.fixture
+async def http(board, access):
+    transport = httpx2.ASGITransport(server.Application(board, access))
+    async with httpx2.AsyncClient(transport=transport, base_url=f"{ORIGIN}/{access.key}") as client:
         yield client
 
 
@@ -58,6 +66,20 @@ async def test_other_hosts_are_refused_and_start_no_poll(http, board, host, path
     assert not await returns(board.wanted)
 
 
+@pytest.mark.parametrize("path", ["", "/", "/main.js", "/news", "/details?node=n1", "/docs/trouble.md"])
+@pytest.mark.parametrize("guess", ["", "/", f"/{Access().key}", "/%C3%BC%FF"])
+async def test_nothing_is_served_without_the_key_of_this_run(http, board, access, guess, path):
+    answer = await http.get(ORIGIN + guess + path)
+    assert answer.status_code == 403
+    assert access.key not in f"{answer.headers} {answer.text}"
+    assert not await returns(board.wanted)
+
+
+async def test_an_address_without_its_last_slash_opens_too(http, access):
+    answer = await http.get(f"{ORIGIN}/{access.key}?node=n1", follow_redirects=True)
+    assert (answer.status_code, answer.url) == (200, f"{ORIGIN}/{access.key}/?node=n1")
+
+
 @pytest.mark.parametrize("site", ["cross-site", "same-site"])
 async def test_other_sites_start_no_poll(http, board, site):
     assert (await http.get("/news", headers={"sec-fetch-site": site})).status_code == 403
@@ -87,9 +109,9 @@ async def test_every_answer_has_the_policy_and_no_cors(http, method, path, statu
     assert [name for name in answer.headers if name.startswith("access-control")] == []
 
 
-async def test_a_page_of_the_reference_is_found_without_its_folder(http):
+async def test_a_page_of_the_reference_is_found_without_its_folder(http, access):
     answer = await http.get(f"{PREFIX}trouble.md", follow_redirects=True)
-    assert answer.url.path == "/docs/reference/trouble.md"
+    assert answer.url.path == f"/{access.key}/docs/reference/trouble.md"
     assert ' id="nodedown"' in answer.text
 
 
