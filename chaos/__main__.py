@@ -84,16 +84,25 @@ def chaos_parser() -> argparse.ArgumentParser:
     parser.add_argument("scenario", nargs="?", type=_scenario, metavar="SCENARIO", help="the scenario to run")
     run = parser.add_argument_group("options of run")
     run.add_argument(
-        "--nodes", type=_count(2, 60), metavar="N", help="nodes of the lab (default 3, or as many as the scenario needs)"
+        "--nodes",
+        type=_count(2, 60),
+        metavar="N",
+        help="nodes of the lab (default 3, or as many as the scenario needs)",
     )
-    run.add_argument("--repeat", type=_count(1, 1000), metavar="N", default=5, help="runs, all in one lab (default 5)")
+    run.add_argument(
+        "--repeat", type=_count(1, 1000), metavar="N", default=5, help="runs, all in one lab (default 5)"
+    )
     run.add_argument(
         "--services",
-        type=_count(1, 250), metavar="N",
+        type=_count(1, 250),
+        metavar="N",
         help="services, each with an address (default: the scenario's, mostly 4)",
     )
     run.add_argument(
-        "--rate", type=_count(50, 1000), metavar="N", help="echoes a second (default: the scenario's, mostly 250)"
+        "--rate",
+        type=_count(50, 1000),
+        metavar="N",
+        help="echoes a second (default: the scenario's, mostly 250)",
     )
     run.add_argument(
         "--lasts",
@@ -112,7 +121,10 @@ def chaos_parser() -> argparse.ArgumentParser:
         "--check", action="store_true", help="end with code 3 when a promise of the scenario was not kept"
     )
     run.add_argument(
-        "--seed", type=_count(0, 2**63), metavar="N", help="makes the same choices again (default: a random one)"
+        "--seed",
+        type=_count(0, 2**63),
+        metavar="N",
+        help="makes the same choices again (default: a random one)",
     )
     run.add_argument(
         "--keep",
@@ -130,7 +142,10 @@ def chaos_parser() -> argparse.ArgumentParser:
 def _list() -> None:
     """Print one scenario a line, for scripts. Everything else goes to standard error."""
     others = [name for name in SCENARIOS if name not in FIRST]
-    headings = {"Begin with one of these, as in `vipring chaos run power-off`:": FIRST, "\nThe others:": others}
+    headings = {
+        "Begin with one of these, as in `vipring chaos run power-off`:": FIRST,
+        "\nThe others:": others,
+    }
     for heading, names in headings.items():
         print(heading, file=sys.stderr)
         for name in names:
