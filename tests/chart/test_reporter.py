@@ -82,8 +82,8 @@ def test_the_policies_follow_release_namespace_and_account(each_helm):
     ids=["defaults", "all roles"],
 )
 def test_off_it_adds_no_object_and_no_right(helm, values):
-    # These are for the port of HTTPS, and for a viewer's doctor. That release lacks them.
-    newer = [["tokenreviews"], ["subjectaccessreviews"], ["ingresses", "ingressclasses"], ["gatewayclasses"]]
+    # These are for the port of HTTPS. That release lacks them.
+    newer = [["tokenreviews"], ["subjectaccessreviews"]]
 
     def summary(chart):
         # The hook as Helm runs it. That for kubectl has another name, and may delete its own bindings.
@@ -92,6 +92,8 @@ def test_off_it_adds_no_object_and_no_right(helm, values):
             name: [each.get("roleRef"), each.get("subjects"), each.get("spec", {}).get("replicas")]
             + [rule for rule in each.get("rules", ()) if rule["resources"] not in newer]
             for name, each in found.items()
+            # The viewer's roles grow with the commands. test_manifests.py compares them with viewer.yaml.
+            if not name.endswith("Role/metallb-viewer")
         }
 
     today = summary(CHART)

@@ -37,7 +37,8 @@ def test_a_viewer_is_refused_nothing_that_the_commands_read_and_changes_nothing(
         "status",
         f"doctor --bundle {saved}",
         "doctor --pre",
-        "forecast",
+        "doctor --pre --api-address 198.18.1.100",
+        "forecast --max-outage 1h",
         "plan --live",
         "explain web -n default",
     ):

@@ -179,7 +179,7 @@ async def test_what_the_user_may_not_read_is_said_to_be_unchecked(lab):
     await healthy(lab)
     kubeconfig = await create_user(lab, "humble", rule)
     said = await doctor(lab, kubeconfig=kubeconfig)
-    assert said.text.startswith("There is no error or warning, but not everything was checked.\n")
+    assert (said.code, said.text.splitlines()[0]) == (2, "Cannot tell whether all is well.")
     for check in (
         "other load balancers",
         "leftover webhooks",

@@ -54,8 +54,8 @@ def doctor(
 
     This runs the checks of `status` and some slower ones. It changes nothing.
 
-    Exit 0 if the load balancer is healthy, 1 if clients are affected or at risk, and 2 if its health is unknown. If you
-    lack the permissions for a check, it is reported as not checked. With --pre, that causes exit status 2.
+    Exit 0 if the load balancer is healthy, 1 if clients are affected or at risk, and 2 if its health is unknown. It is
+    unknown if you lack a permission for a check that can find a fault. The finding NotChecked names that permission.
     """
     from cluster.address import parsed
     from vipring.doctor import run

@@ -28,7 +28,7 @@ def diagnosis(snapshot: Snapshot) -> Diagnosis:
     """Run the checks on a snapshot, and return the overall health with the findings."""
     known = overview(snapshot)
     seen = snapshot.inspection or Inspection()
-    verdict, summary = _judged(known, seen, services_listed="services" not in snapshot.unread)
+    verdict, summary = _judged(known, seen)
     return Diagnosis(
         verdict=verdict,
         summary=summary,
@@ -58,8 +58,14 @@ def ping_hint(snapshot: Snapshot) -> str:
     return f"{hint}, run `kubectl annotate ipaddresspool -n {namespace} {pool} {PING}=true`"
 
 
-def _judged(known: Overview, seen: Inspection, *, services_listed: bool) -> tuple[Verdict, str]:
-    faults = {(each.id, each.severity) for each in known.findings if each.severity != "note"}
+def _judged(known: Overview, seen: Inspection) -> tuple[Verdict, str]:
+    faults = {
+        (finding.id, finding.severity)
+        for finding in known.findings
+        if finding.severity != "note" and not finding.may_hide_faults
+    }
+    if known.verdict == "unknown" and seen.before_install:
+        return "unknown", "Cannot tell whether the cluster is ready for vipring: not everything was checked."
     if known.verdict == "unknown":
         return known.verdict, known.summary
     if faults == {("ConnectionFailed", "warning")}:
@@ -67,10 +73,6 @@ def _judged(known: Overview, seen: Inspection, *, services_listed: bool) -> tupl
             "unknown",
             "Cannot tell whether clients are affected, but this machine does not reach every address.",
         )
-    if not faults and seen.before_install and seen.unchecked:
-        return "unknown", "Cannot tell whether the cluster is ready for vipring: not everything was checked."
-    if not faults and seen.connections is not None and not services_listed:
-        return "unknown", "Cannot tell whether clients reach all addresses: the Services could not be listed."
     doubtful = any(CATALOG[each.id].caveat for each in known.findings)
     if not faults and not doubtful and any(each.id == "NotChecked" for each in known.findings):
         return known.verdict, "There is no error or warning, but not everything was checked."

@@ -39,7 +39,7 @@ def forecast(
     It changes nothing. In a cluster that runs MetalLB, it also shows what vipring would gain.
 
     Exit 2 if no forecast can be made. With --max-outage, exit 1 if an outage can last longer, or else 2 if one is
-    unknown. A route that cannot be followed only gets a warning.
+    unknown, as after a missing permission. A route that cannot be followed only gets a warning.
     """
     from vipring.forecast import run
 

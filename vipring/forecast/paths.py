@@ -155,7 +155,8 @@ class Paths:
             if not self._serves(key):
                 added.append(unknown(nodes, f"its login service {key} has no ready endpoint"))
             added += _through(key, pods.risks(key, inside=True))
-        yield from map(_only_warning, (*lost, *behind)) if site.of_traefik else (*lost, *behind)
+        yield from map(_only_warning, lost) if site.of_traefik else lost
+        yield from behind
         yield from map(_only_warning, added)
         for key in site.entrances:
             row = "service", key

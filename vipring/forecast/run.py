@@ -67,5 +67,13 @@ def conclude(found: Forecast, limit_s: float | None, *, everything: bool, as_jso
         longer, unknown = exceeding(found, limit_s)
         if longer:
             fail(f"the outage can exceed {limit_s:g} s for {few(longer)}")
+        if found.unread:
+            errors = "; ".join(dict.fromkeys(found.unread.values()))
+            fail(
+                shown(
+                    f"the outage is unknown, because {few(found.unread)} could not be read: {errors}", _LINE
+                ),
+                2,
+            )
         if unknown:
             fail(f"the outage is unknown for {few(unknown)}", 2)

@@ -201,7 +201,9 @@ class _Evidence:
             self.owners_in.setdefault(connection.network, set()).add(connection.owner)
         self.walled_in: dict[tuple[str, bool], set[str]] = {}
         for connection, suspects in self.suspects.items():
-            if suspects[0] is Suspect.NODE_FIREWALL and not (connection.opened or connection.restricted):
+            if suspects[0] is Suspect.NODE_FIREWALL and not (
+                connection.opened or _may_be_excluded(failures[connection])
+            ):
                 self.walled_in.setdefault(connection.network, set()).update(
                     failures[connection].failing_nodes
                 )
@@ -353,7 +355,7 @@ def check_connections(snapshot: Snapshot) -> Iterator[Finding]:
         faults.setdefault(alike, []).append(Suspicion(failures[connection], fault.suspects))
 
     for connection in failed:
-        if not connection.restricted or connection.opened:
+        if not _may_be_excluded(failures[connection]):
             add(evidence.fault(connection), connection)
     certain = {node for fault in faults if fault.certain for node in fault.nodes}
     for connection in connections:
@@ -374,34 +376,68 @@ def check_connections(snapshot: Snapshot) -> Iterator[Finding]:
             severity=None if fault.certain else "warning",
         )
     yield from _restricted(
-        [failures[connection] for connection in failed if connection.restricted and not connection.opened]
+        [failures[connection] for connection in failed if _may_be_excluded(failures[connection])],
+        any_opened=any(connection.opened for connection in connections),
     )
     if udp := sorted({service.key for _, service in _announced(snapshot)} - tried):
         remedy = "Test it with a client of its own protocol, such as `dig` for DNS."
         yield not_checked(f"connections to {few(udp)}", "there is no TCP port", remedy)
 
 
-def _restricted(failures: Sequence[Failure]) -> Iterator[Finding]:
-    """Report the failures of Services with loadBalancerSourceRanges as notes.
+def _may_be_excluded(failure: Failure) -> bool:
+    """Whether the Service's loadBalancerSourceRanges can explain that none of its connections opened."""
+    connection = failure.connection
+    ranges = failure.service.source_ranges
+    if connection.opened or not connection.restricted:
+        return False
+    # kube-proxy restricts only the IP versions for which the Service has a range.
+    if ranges and all((":" in cidr) != (":" in connection.address) for cidr in ranges):
+        return False
+    if not covers(ranges, connection.source):
+        return True
+    # A router may translate a listed address. kube-proxy then drops the packets, but not those to the NodePort.
+    dropped = connection.outcome == "timeout" and failure.node_outcome in {None, "connected"}
+    return dropped and not failure.is_near
 
-    The ranges may be meant to cause them. Even a listed machine may be excluded, if a router translates its address.
+
+def _restricted(failures: Sequence[Failure], *, any_opened: bool) -> Iterator[Finding]:
+    """Report the failures that loadBalancerSourceRanges may have caused.
+
+    Ranges that exclude this machine work as intended, so that is a note, unless no connection at all was tested with
+    success. If the address with which this machine arrives cannot be known, the health is unknown.
     """
     listed: list[Suspicion] = []
     unlisted: list[Failure] = []
+    undecided: list[Failure] = []
     for failure in failures:
         if covers(failure.service.source_ranges, failure.connection.source):
-            translated = () if failure.is_near else (Suspect.SOURCE_TRANSLATED,)
-            listed.append(Suspicion(failure, (*translated, *suspects_of(failure))))
-        else:
+            listed.append(Suspicion(failure, (Suspect.SOURCE_TRANSLATED, *suspects_of(failure))))
+        elif failure.service.source_ranges and failure.connection.source:
             unlisted.append(failure)
+        else:
+            undecided.append(failure)
     if listed:
-        why = "they fail, although loadBalancerSourceRanges lists this machine"
-        yield not_checked(_connections_to(suspicion.failure for suspicion in listed), why, remedy_for(listed))
+        yield not_checked(
+            _connections_to(suspicion.failure for suspicion in listed),
+            "they fail, although loadBalancerSourceRanges lists this machine",
+            remedy_for(listed),
+            severity="warning",
+        )
+    if undecided:
+        yield not_checked(
+            _connections_to(undecided),
+            "they fail, and loadBalancerSourceRanges may exclude this machine",
+            source_ranges_remedy(undecided[0]),
+            severity="warning",
+        )
     if unlisted:
         source = unlisted[0].connection.source
-        ranges = f"does not list this machine's address {source}" if source else "may exclude this machine"
-        why = f"they fail, and loadBalancerSourceRanges {ranges}"
-        yield not_checked(_connections_to(unlisted), why, source_ranges_remedy(unlisted[0]))
+        yield not_checked(
+            _connections_to(unlisted),
+            f"they fail, and loadBalancerSourceRanges does not list this machine's address {source}",
+            source_ranges_remedy(unlisted[0]),
+            severity="note" if any_opened else "warning",
+        )
 
 
 def _connections_to(failures: Iterable[Failure]) -> str:

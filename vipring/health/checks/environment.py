@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from cluster.text import few
-from vipring.health.catalog import Finding, finding
+from vipring.health.catalog import Finding, Severity, finding
 from vipring.health.checks.speakers import without_relay
 from vipring.health.checks.strictarp import check_strict_arp, needs_kube_proxy
 from vipring.health.inspection import Balancer, Inspection
@@ -20,7 +20,11 @@ CILIUM: Final = "Cilium"
 STRICT_ARP: Final = "kube-proxy's strictARP"
 BALANCERS: Final = "other load balancers"
 WEBHOOKS_CHECK: Final = "leftover webhooks"
-"""STRICT_ARP, BALANCERS and WEBHOOKS_CHECK are the names under which `doctor` reports checks that it could not run."""
+SINGLE_NODES: Final = "Services on a single node"
+INGRESS_BACKENDS: Final = "Services behind an Ingress"
+INGRESS_CONTROLLERS: Final = "ingress controllers"
+CERTIFICATE: Final = "the API server's certificate"
+"""STRICT_ARP to CERTIFICATE are the names under which `doctor` reports checks that it could not run."""
 _RIVAL_CAUSES: Final = {
     CILIUM: "any pool of Cilium, even a disabled one, makes Cilium remove other addresses from Services without a class"
 }
@@ -44,23 +48,40 @@ def check_environment(snapshot: Snapshot) -> Iterator[Finding]:
     yield from _versions(snapshot)
     yield from _relay_off(snapshot)
     yield from check_strict_arp(snapshot)
+    yield from _unchecked(snapshot, seen)
+
+
+def _unchecked(snapshot: Snapshot, seen: Inspection) -> Iterator[Finding]:
     unchecked = dict(seen.unchecked)
     if not needs_kube_proxy(snapshot):
-        unchecked.pop(STRICT_ARP, None)
+        # The check of a planned address needs kube-proxy's mode too.
+        if not seen.planned_api_address:
+            unchecked.pop(STRICT_ARP, None)
     elif snapshot.inspection is not None and seen.kube_proxy is None and STRICT_ARP not in unchecked:
         why = "kube-system has no ConfigMap or Pod of kube-proxy"
         yield not_checked(STRICT_ARP, why, "if kube-proxy runs in IPVS mode, check that strictARP is true")
     for why, checks in grouped((why, check) for check, why in unchecked.items()):
-        yield not_checked(", ".join(checks), why)
+        needed = any(_is_needed(check, seen) for check in checks)
+        yield not_checked(", ".join(checks), why, severity="warning" if needed else "note")
+
+
+def _is_needed(check: str, seen: Inspection) -> bool:
+    """Whether the health is unknown without this check. That is not so for those that only give advice."""
+    if check == CERTIFICATE:
+        # Behind a proxy no right shows the certificate, so only a user who asks for this check must hear of it.
+        return bool(seen.planned_api_address)
+    return check not in {SINGLE_NODES, INGRESS_BACKENDS, INGRESS_CONTROLLERS}
 
 
 def not_checked(
     what: str,
     why: str,
     remedy: str = "run doctor as a user who may read these objects, or make this check by hand",
+    *,
+    severity: Severity = "note",
 ) -> Finding:
-    """The finding of a check that could not be made."""
-    return finding("NotChecked", what, why, remedy)
+    """The finding of a check that could not be made. As a warning, it makes the health unknown."""
+    return finding("NotChecked", what, why, remedy, severity=severity)
 
 
 def _obstacles(seen: Inspection) -> Iterator[Finding]:

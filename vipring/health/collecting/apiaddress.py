@@ -5,16 +5,17 @@ from __future__ import annotations
 import re
 import socket
 from collections.abc import Collection, Iterable, Mapping
+from http import HTTPStatus
 from typing import Final
 
 import anyio
 
 from cluster.address import parsed
 from cluster.api.client import ApiClient
-from cluster.errors import ClusterError
+from cluster.errors import ApiError, ClusterError
 from cluster.objects import ConfigMap
 from vipring.kube.apitypes import ConfiguredContainer, ConfiguredPod
-from vipring.kube.client import if_allowed, if_there
+from vipring.kube.client import if_there
 from vipring.kube.fanout import AT_ONCE, side_by_side
 from vipring.kube.objects import Ref
 
@@ -28,25 +29,41 @@ _HOST: Final = re.compile(
 """Matches the API server's host in kubeadm's ClusterConfiguration, or in a kubeconfig."""
 
 
-async def api_hosts(client: ApiClient, control_plane: Collection[str]) -> dict[str, str]:
+async def api_hosts(client: ApiClient, control_plane: Collection[str]) -> tuple[dict[str, str], list[str]]:
     """Map each ConfigMap and Pod that the `control_plane` nodes need at boot to its API server host.
 
-    The host is empty if it may come from a ConfigMap that the user may not read. Raises ClusterError.
+    The second value has the API server's message for each ConfigMap that the user may not read. Raises ClusterError.
     """
     hosts = {}
+    config_maps = _ConfigMaps(client)
     for name in ("kubeadm-config", "kube-proxy"):
-        # A read-only user may be denied kubeadm-config. kubeadm copies the same address to kube-proxy's ConfigMap.
-        files = await _data(client, _SYSTEM, name) or {}
+        files = await config_maps.data(_SYSTEM, name) or {}
         if match := _HOST.search("\n".join(files.values())):
             hosts[f"ConfigMap {_SYSTEM}/{name}"] = match[1].strip("[]")
     for pod in await _boot_pods(client, control_plane):
         for container in pod.spec.containers:
-            host = await _host_of(client, pod.metadata.namespace, container)
-            if host:
+            if host := await _host_of(config_maps, pod.metadata.namespace, container):
                 hosts[f"Pod {pod.metadata.key}"] = host
-            elif host is None:
-                hosts.setdefault(f"Pod {pod.metadata.key}", "")
-    return hosts
+    return hosts, list(config_maps.refusals.values())
+
+
+class _ConfigMaps:
+    """Reads ConfigMaps, and goes on after a refusal, so that the user learns of all missing rights at once."""
+
+    def __init__(self, client: ApiClient) -> None:
+        self._client = client
+        self.refusals: dict[tuple[str, str], str] = {}
+
+    async def data(self, namespace: str, name: str) -> Mapping[str, str] | None:
+        """Return a ConfigMap's data, which is empty if it does not exist. None if the user may not read it."""
+        try:
+            found = await if_there(self._client.get(Ref("ConfigMap", namespace, name).path, ConfigMap))
+        except ApiError as error:
+            if error.status != HTTPStatus.FORBIDDEN:
+                raise
+            self.refusals[namespace, name] = str(error)
+            return None
+        return (found or ConfigMap()).data or {}
 
 
 async def _boot_pods(client: ApiClient, nodes: Collection[str]) -> list[ConfiguredPod]:
@@ -61,8 +78,8 @@ async def _boot_pods(client: ApiClient, nodes: Collection[str]) -> list[Configur
     return found
 
 
-async def _host_of(client: ApiClient, namespace: str, container: ConfiguredContainer) -> str | None:
-    """Return the container's own API server host, "" if it has none, or None if a ConfigMap may not be read.
+async def _host_of(config_maps: _ConfigMaps, namespace: str, container: ConfiguredContainer) -> str:
+    """Return the container's own API server host, or "" if it has none or a ConfigMap may not be read.
 
     As in Kubernetes, `env` wins over `envFrom`, and a later entry over an earlier one.
     """
@@ -71,27 +88,17 @@ async def _host_of(client: ApiClient, namespace: str, container: ConfiguredConta
             continue
         if (source := variable.value_from.config_map_key_ref) is None:
             return variable.value
-        data = await _data(client, namespace, source.name)
-        return None if data is None else data.get(source.key, "")
+        data = await config_maps.data(namespace, source.name)
+        return (data or {}).get(source.key, "")
     for reference in reversed(container.env_from):
         if reference.config_map_ref is None or not _VARIABLE.startswith(reference.prefix):
             continue
-        data = await _data(client, namespace, reference.config_map_ref.name)
+        data = await config_maps.data(namespace, reference.config_map_ref.name)
         if data is None:
-            return None
+            break
         if host := data.get(_VARIABLE.removeprefix(reference.prefix)):
             return host
     return ""
-
-
-async def _data(client: ApiClient, namespace: str, name: str) -> Mapping[str, str] | None:
-    """Return a ConfigMap's data, which is empty if it does not exist. None if the user may not read it."""
-
-    async def read() -> Mapping[str, str]:
-        found = await if_there(client.get(Ref("ConfigMap", namespace, name).path, ConfigMap))
-        return (found or ConfigMap()).data or {}
-
-    return await if_allowed(read())
 
 
 async def resolved_names(hosts: Iterable[str]) -> dict[str, tuple[str, ...]]:

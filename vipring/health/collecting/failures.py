@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import suppress
 
 from cluster.api.client import ApiClient
-from cluster.errors import ClusterError
 from cluster.startfaults import CREATING, last_events
 from vipring.health.checks.speakers import WAITING_S
 from vipring.health.snapshot import seconds_between
@@ -23,7 +21,7 @@ async def start_failures(
 ) -> dict[str, str]:
     """Return the message of each Pod's or DaemonSet's lasting failure, by its UID. `now` is RFC 3339.
 
-    Errors are ignored, because the viewer's roles may not read Events. The findings then name the usual causes.
+    Raises ClusterError.
     """
     asked = {
         "Pod": any(_is_slow(pod, now) for pod in speakers),
@@ -33,11 +31,8 @@ async def start_failures(
         ),
     }
     found: dict[str, str] = {}
-    with suppress(ClusterError):
-        for kind in filter(asked.get, asked):
-            found |= {
-                uid: event.failure for uid, event in (await last_events(client, namespace, kind)).items()
-            }
+    for kind in filter(asked.get, asked):
+        found |= {uid: event.failure for uid, event in (await last_events(client, namespace, kind)).items()}
     return found
 
 

@@ -17,13 +17,22 @@ from cluster.config.resources.pools import networks_in
 from cluster.errors import ClusterError
 from cluster.objects import ConfigMap, EndpointSlice, Pod
 from vipring.health.checks.apiaddress import api_address_row
-from vipring.health.checks.environment import BALANCERS, STRICT_ARP, WEBHOOKS_CHECK
+from vipring.health.checks.environment import (
+    BALANCERS,
+    CERTIFICATE,
+    INGRESS_BACKENDS,
+    INGRESS_CONTROLLERS,
+    SINGLE_NODES,
+    STRICT_ARP,
+    WEBHOOKS_CHECK,
+)
 from vipring.health.collecting import apiaddress, facts
 from vipring.health.collecting.selectors import meant_workloads
 from vipring.health.inspection import Balancer, Inspection, KubeProxy, Webhook
 from vipring.health.snapshot import Snapshot
 from vipring.kube.apitypes import Ingress, Workload
 from vipring.kube.client import if_allowed, if_there, listed
+from vipring.kube.discovery import if_served
 from vipring.kube.fanout import AT_ONCE, side_by_side
 from vipring.kube.objects import CRD, WEBHOOKS, Ref, Tree, of_kubernetes
 from vipring.kube.pods import RunningPod
@@ -63,17 +72,17 @@ async def inspect(
         reads["the version of Kubernetes"] = reader.read_version
     else:
         reader.seen = replace(reader.seen, cpu_limits=facts.cpu_limits(speakers))
-        reads["Services on a single node"] = reader.read_endpoint_slices
-        reads["Services behind an Ingress"] = reader.read_ingresses
+        reads[SINGLE_NODES] = reader.read_endpoint_slices
+        reads[INGRESS_BACKENDS] = reader.read_ingresses
         if speakers:
             source = snapshot.table.config.source if snapshot.table else "resources"
             reads["kube-vip's address"] = partial(reader.read_kube_vip, speakers[0], source)
         if not snapshot.reporters:
-            reads["ingress controllers"] = reader.read_ingress_classes
+            reads[INGRESS_CONTROLLERS] = reader.read_ingress_classes
     if api_address or (not before_install and api_address_row(snapshot) is not None):
         servers = {node.name for node in snapshot.nodes if node.control_plane}
         reads["who needs the API servers' address"] = partial(reader.read_api_hosts, servers)
-        reads["the API server's certificate"] = reader.read_certificate
+        reads[CERTIFICATE] = reader.read_certificate
         reads["the distribution of Kubernetes"] = reader.read_distribution
     unchecked = await run_reads(reads)
     services = {*(service.key for service in snapshot.services), *reader.seen.ingress_backends}
@@ -151,7 +160,7 @@ class _Reader:
         self._add_balancers(*facts.balancers("Deployment", self.deployments))
         for version in ("v2", "v2alpha1"):
             path = f"/apis/cilium.io/{version}/ciliumloadbalancerippools"
-            page = await if_there(self._client.list(path, Tree))
+            page = await if_served(self._client, path, self._client.list(path, Tree))
             if page:
                 self._add_balancers(*facts.cilium_pools(page[0]))
                 return
@@ -177,10 +186,12 @@ class _Reader:
         return {pool.name: pool.networks for pool in config_of(found).pools} if found else {}
 
     async def read_api_hosts(self, control_plane: Collection[str]) -> None:
-        found = await apiaddress.api_hosts(self._client, control_plane)
+        found, refusals = await apiaddress.api_hosts(self._client, control_plane)
         self.seen = replace(self.seen, api_hosts=found)
         resolved = await apiaddress.resolved_names(found.values())
         self.seen = replace(self.seen, resolved=resolved)
+        if refusals:
+            raise ClusterError("; ".join(refusals))
 
     async def read_certificate(self) -> None:
         found = await apiaddress.certified_addresses(self._client)

@@ -215,9 +215,17 @@ def test_routes_that_are_forbidden_or_foreign_get_a_warning(api):
 
     assert told() == (0, "")
     offer(api, "traefik.io", ingressroutes=403, ingressrouteudps=403)
+    api.documents["v1"] = {"resources": [{"name": "ingressroutes"}]}
     api.lists |= {"middlewares": [], "traefikservices": [], "ingressroutetcps": [{}]}
     assert told() == (
-        0,
+        2,
         "Sites may be missing, because these could not be read: IngressRoutes (docs/reference/forecast.md#rights). "
         "The counts leave out these routes, which the forecast cannot follow: IngressRouteTCPs.",
     )
+    assert (
+        "IngressRoutes could not be read: 403"
+        in run("forecast", "--kubeconfig", api.kubeconfig, "--max-outage=1h").stderr
+    )
+    # The refusal does not count if the cluster lacks the kind.
+    api.documents["v1"] = {"resources": [{"name": "middlewares"}]}
+    assert told()[0] == 0

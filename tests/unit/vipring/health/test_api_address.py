@@ -15,7 +15,7 @@ from cluster.errors import ApiError, ClusterError
 from controller.apiservers import ApiServer, ApiServers
 from tests.clusters import snapshot
 from tests.unit.vipring.health.snapshots import leader_says
-from vipring.health.checks.environment import SERVICE_LB
+from vipring.health.checks.environment import CERTIFICATE, SERVICE_LB, STRICT_ARP
 from vipring.health.collecting.apiaddress import api_hosts, certified_addresses, resolved_names
 from vipring.health.findings import findings
 from vipring.health.inspection import Balancer, Inspection, KubeProxy
@@ -197,15 +197,39 @@ def test_the_hosts_come_from_kubeadm_kube_proxy_and_the_pods_of_control_plane_no
         assert (path, field_selector) == ("/api/v1/pods", "spec.nodeName=n1")
         return msgspec.convert(pods, list[model]), ""
 
-    assert anyio.run(api_hosts, SimpleNamespace(get=get, list=listed), {"n1"}) == {
+    hosts, refusals = anyio.run(api_hosts, SimpleNamespace(get=get, list=listed), {"n1"})
+    assert refusals == ["403: denied"]
+    assert hosts == {
         "ConfigMap kube-system/kubeadm-config": "2001:2::50",
         "ConfigMap kube-system/kube-proxy": "198.18.1.1",
         "Pod kube-system/dns": "198.18.1.2",
         "Pod net/literal": "198.18.1.2",
         "Pod net/whole": "198.18.1.3",
         "Pod net/key": "api.example.test",
-        "Pod net/denied": "",
     }
+
+
+@pytest.mark.parametrize(
+    ("seen", "in_use"),
+    [
+        ({"api_hosts": {"Pod a/b": "api.example.test"}}, "well"),
+        ({"unchecked": {CERTIFICATE: "a proxy shows its own"}}, "well"),
+        ({"unchecked": {STRICT_ARP: "403 Forbidden"}}, "well"),
+        ({"unchecked": {"who needs the API servers' address": "403 Forbidden"}}, "unknown"),
+    ],
+)
+def test_a_planned_address_passes_only_if_everything_was_checked(seen, in_use):
+    def verdict(**planned):
+        return overview(replace(kept(), inspection=Inspection(**seen, **planned))).verdict
+
+    assert (verdict(), verdict(planned_api_address=PLANNED)) == (in_use, "unknown")
+
+
+def test_before_an_installation_a_planned_address_needs_the_nodes():
+    seen = Inspection(before_install=True, planned_api_address=PLANNED)
+    known = replace(PLAIN, inspection=seen)
+    assert overview(known).verdict == "well"
+    assert overview(replace(known, nodes=(), unread={"nodes": "403 Forbidden"})).verdict == "unknown"
 
 
 def test_the_certificate_of_a_proxy_is_not_judged():

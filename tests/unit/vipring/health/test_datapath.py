@@ -104,7 +104,7 @@ def test_the_only_address_blames_its_owner_with_a_doubt():
 def test_without_the_list_of_services_nothing_was_tried():
     unlisted = replace(CLUSTER, services=(), unread={"services": "403 Forbidden"})
     assert diagnosed(lambda _: False, cluster=unlisted).verdict == "unknown"
-    assert diagnosis(replace(unlisted, inspection=Inspection())).verdict == "well"
+    assert diagnosis(replace(unlisted, inspection=Inspection())).verdict == "unknown"
 
 
 @recorded
@@ -114,6 +114,33 @@ def test_what_cannot_be_tried_is_said(change):
     assert [(each.id, each.object) for each in found.findings] == [
         ("NotChecked", f"connections to {ONE.service}")
     ]
+
+
+@pytest.mark.parametrize(
+    ("ranges", "source", "ending", "verdict"),
+    [
+        ("198.18.0.0/24", "198.18.0.200", {"outcome": "refused"}, "affected"),
+        ("198.19.200.0/24", "198.19.200.9", {"outcome": "refused"}, "affected"),
+        ("2001:2::/64", "198.18.0.200", {"outcome": "timeout"}, "affected"),
+        ("198.19.200.0/24", "198.19.200.9", {"outcome": "timeout"}, "unknown"),
+        ("198.19.200.0/24", "", {"outcome": "timeout"}, "unknown"),
+        ("198.19.200.0/24", "198.18.0.200", {"outcome": "timeout"}, "well"),
+    ],
+    ids=["listed", "listed and routed", "other IP version", "maybe translated", "no source", "excluded"],
+)
+def test_source_ranges_excuse_only_the_failures_that_they_can_cause(ranges, source, ending, verdict):
+    cluster = with_service(restricted=True, source_ranges=(ranges,))
+    connections = tuple(
+        replace(connection, source=source, node_outcome="connected", **ending)
+        if connection.service == ONE.service
+        else replace(connection, outcome="connected")
+        for connection in wanted_connections(cluster)
+    )
+    assert diagnosis(replace(cluster, inspection=Inspection(connections=connections))).verdict == verdict
+
+
+def test_a_service_with_only_udp_ports_is_no_failure():
+    assert diagnosed(lambda _: False, cluster=with_service(ports=(PortFacts(53, "UDP"),))).verdict == "well"
 
 
 def ended(cluster=CLUSTER, **ending):

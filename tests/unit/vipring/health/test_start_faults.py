@@ -104,11 +104,12 @@ async def test_events_are_read_only_for_a_pod_that_is_slow_to_start(seconds, exp
     )
 
 
-async def test_a_viewer_may_lack_the_right_to_read_events():
+async def test_a_refusal_to_list_the_events_is_not_taken_for_their_absence():
     async def refused(path, item, field_selector):
         raise ApiError(403, "Forbidden", "events is forbidden")
 
-    assert await start_failures(SimpleNamespace(list=refused), "lb", [creating(40)], [], ago(0)) == {}
+    with pytest.raises(ApiError):
+        await start_failures(SimpleNamespace(list=refused), "lb", [creating(40)], [], ago(0))
 
 
 def deployment(key, replicas=1, **labels):

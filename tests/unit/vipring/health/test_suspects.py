@@ -230,7 +230,7 @@ CASES = {
         words=[f"add {CLIENT}/32"],
     ),
     "source ranges and a firewall": Case(
-        with_ranges("198.18.0.0/24"), {}, blamed="connections to team-0/web-0", words=["firewall of n3"]
+        with_ranges("198.18.0.0/24"), {}, blamed="node n3", words=["firewall of n3"]
     ),
     "source ranges and NAT": Case(
         with_ranges("198.19.200.0/24"),
@@ -246,6 +246,10 @@ def finding_of(known):
         finding for finding in diagnosis(known).findings if finding.id in {"ConnectionFailed", "NotChecked"}
     )
     return only
+
+
+def test_a_machine_that_every_service_excludes_has_checked_nothing():
+    assert diagnosis(tried(with_ranges("198.19.9.0/24"), **NODE_PORTS_WORK)).verdict == "unknown"
 
 
 @recorded

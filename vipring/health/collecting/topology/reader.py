@@ -27,7 +27,8 @@ from vipring.kube.apitypes import (
     TraefikObject,
     Workload,
 )
-from vipring.kube.client import if_allowed, if_there, listed
+from vipring.kube.client import if_allowed, if_there
+from vipring.kube.discovery import if_served, served_versions
 from vipring.kube.objects import Ref, Tree
 from vipring.kube.pods import RunningPod
 from vipring.kube.scheduling import PlacedNode
@@ -49,19 +50,9 @@ _OTHER_ROUTES: Final = {
 """By API group, the kinds of routes that the forecast does not follow."""
 
 
-class _Group(Object, frozen=True):
-    preferred_version: dict[str, str] = msgspec.field(default_factory=dict)
-    versions: tuple[dict[str, str], ...] = ()
-
-
 async def _paths(client: ApiClient, group: str, kind: str) -> list[str]:
-    """Return a kind's list path for each served version of its API group.
-
-    API discovery needs no permission. A list without permission would get a 403 even if the CRD is not installed.
-    """
-    found = await if_there(client.get(f"/apis/{group}", _Group))
-    versions = (entry.get("version") for entry in (found.preferred_version, *found.versions)) if found else ()
-    return [f"/apis/{group}/{version}/{kind.lower()}" for version in dict.fromkeys(versions) if version]
+    """Return a kind's list path for each served version of its API group."""
+    return [f"/apis/{group}/{version}/{kind.lower()}" for version in await served_versions(client, group)]
 
 
 async def _read_custom(
@@ -73,7 +64,7 @@ async def _read_custom(
     """
     for group in groups:
         for path in await _paths(client, group, kind):
-            found = await if_there(client.list(path, model, limit=_PAGE))
+            found = await if_served(client, path, client.list(path, model, limit=_PAGE))
             if found:
                 into += found[0]
                 break
@@ -124,7 +115,8 @@ async def read_topology(client: ApiClient, speakers: Sequence[RunningPod]) -> To
     async def read_configuration(namespace: str, name: str) -> None:
         found.config_map = await if_there(client.get(Ref("ConfigMap", namespace, name).path, ConfigMap))
         for kind in CONFIGURING:
-            resources = await listed(client, Ref(kind.name, namespace), Resource)
+            path = Ref(kind.name, namespace).path
+            resources, _ = await if_served(client, path, client.list(path, Resource)) or ([], "")
             found.resources += [(kind, resource) for resource in resources]
 
     async def read_version() -> None:
