@@ -41,8 +41,11 @@ class RequestThrottle:
     """
 
     def __init__(self) -> None:
+        self.postponed_s = 0.0
+        """The sum of all pauses that the server has asked for. A waiting request adds each new one to its wait."""
         self._apart_s = 0.0
         self._next = -math.inf
+        self._paused_until = -math.inf
         self._slowed_at = -math.inf
 
     def reserve(self, now: float) -> float:
@@ -56,7 +59,11 @@ class RequestThrottle:
         if sent_at >= self._slowed_at:
             self._apart_s = min(LONGEST_S, max(FIRST_S, 2 * self._apart_s))
             self._slowed_at = now
-        self._next = max(self._next, now + min(retry_after_s, MAX_RETRY_AFTER_S))
+        paused_until = max(self._paused_until, now + min(retry_after_s, MAX_RETRY_AFTER_S))
+        pause_s = paused_until - max(self._paused_until, now)
+        self._paused_until = paused_until
+        self.postponed_s += pause_s
+        self._next = max(self._next + pause_s, paused_until)
 
     def speed_up(self) -> None:
         """Shorten the request interval after a successful response."""

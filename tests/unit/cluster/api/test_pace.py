@@ -21,10 +21,13 @@ def asked(seconds: float, *, callers: int, taken_a_second: float, retry_after_s:
     waiting = []
     for caller in range(callers):
         wait_s = pace.reserve(0.0)
-        waiting.append((wait_s, caller))
+        waiting.append((wait_s, caller, 0.0))
     heapq.heapify(waiting)
     while waiting[0][0] < seconds:
-        now, caller = heapq.heappop(waiting)
+        now, caller, postponed_s = heapq.heappop(waiting)
+        if pace.postponed_s > postponed_s:
+            heapq.heappush(waiting, (now + pace.postponed_s - postponed_s, caller, pace.postponed_s))
+            continue
         budget = min(taken_a_second, budget + (now - last) * taken_a_second)
         last = now
         sent += 1
@@ -36,7 +39,7 @@ def asked(seconds: float, *, callers: int, taken_a_second: float, retry_after_s:
         else:
             pace.slow_down(now, answer, retry_after_s)
         wait_s = pace.reserve(answer)
-        heapq.heappush(waiting, (answer + wait_s, caller))
+        heapq.heappush(waiting, (answer + wait_s, caller, pace.postponed_s))
     return sent, taken
 
 

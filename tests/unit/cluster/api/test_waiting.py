@@ -195,12 +195,12 @@ class Callers:
                 await client.raw(verb, path)
 
 
-def test_a_429_holds_back_every_call_that_begins_after_it(play):
+def test_a_429_holds_back_every_call_that_has_not_been_sent(play):
     callers = Callers()
     for server in play(callers.work, 429):
         assert server.refused
         for exchange in server.exchanges:
-            earlier = [refused for refused in server.refused if refused.at < callers.called_at[exchange.path]]
+            earlier = [refused for refused in server.refused if refused.at < exchange.at]
             assert all(exchange.at >= refused.free_at for refused in earlier), server.exchanges
 
 
