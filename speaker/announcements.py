@@ -151,6 +151,10 @@ class Announcements:
         """Return an `Offer` for each Service address that is currently reported as announced."""
         return [offer for services in self._shown.values() for offer in services.values()]
 
+    def offered(self) -> list[Offer]:
+        """Return an `Offer` for each Service address that this node should announce, whether or not it does."""
+        return [offer for services in self._offers.values() for offer in services.values()]
+
     def _announce(self, offer: Offer) -> list[Notice]:
         services = self._shown.setdefault(offer.ip, {})
         self.on_change()

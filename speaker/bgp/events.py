@@ -96,21 +96,25 @@ class SessionEvents:
         return advice.after(f"the BGP session with {session.peer} stays down: {session.error or 'no answer'}")
 
     def _warn(self, session: OwnSession) -> bool:
+        """Post a session's two Events, and return whether either is on its way.
+
+        All sessions share the Node's rate limit, so the BGPPeer's Event must not wait for that one.
+        """
         message = self._stays_down(session)
-        if not self._recorder.record_on_node("Warning", "bgpSessionDown", message):
-            return False
-        self._warned.add(session.peer)
-        self._post_on_peer(session, "Warning", "sessionDown", message)
-        return True
+        on_node = self._recorder.record_on_node("Warning", "bgpSessionDown", message)
+        on_peer = self._post_on_peer(session, "Warning", "sessionDown", message)
+        if on_node or on_peer:
+            self._warned.add(session.peer)
+        return on_node or on_peer
 
     def _note_recovery(self, session: OwnSession) -> None:
         message = f"the BGP session with {session.peer} is established"
         self._recorder.record_on_node("Normal", "bgpSessionUp", message)
         self._post_on_peer(session, "Normal", "sessionUp", message)
 
-    def _post_on_peer(self, session: OwnSession, kind: str, reason: str, message: str) -> None:
+    def _post_on_peer(self, session: OwnSession, kind: str, reason: str, message: str) -> bool:
         name = session.config.name if session.config is not None else ""
-        self._recorder.record_on_peer(name, kind, reason, f'on node "{self._decider.node}", {message}')
+        return self._recorder.record_on_peer(name, kind, reason, f'on node "{self._decider.node}", {message}')
 
     def _scan(self, sessions: Mapping[str, OwnSession], lasting: Mapping[str, _Fault], now: float) -> None:
         """Examine the next few addresses. A scan begins after each change, and every AGAIN_S to repeat its Events."""

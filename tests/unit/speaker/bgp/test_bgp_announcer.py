@@ -1,6 +1,7 @@
 """What routers are told, and what is said of it: the announcer with routers that only listen."""
 
 import json
+import time
 from dataclasses import replace
 from ipaddress import IPv4Address, ip_network
 
@@ -17,6 +18,7 @@ from speaker.announcements import ServiceAnnounced, ServiceWithdrawn
 from speaker.announcer import Announcer
 from speaker.bgp import announcer as module
 from speaker.bgp import reconcile as routers
+from speaker.bgp.events import DOWN_S
 from speaker.bgp.peer import key_of
 from speaker.bgp.routes import Routes
 from speaker.bgp.sessions import session_settings
@@ -224,3 +226,18 @@ def test_a_graceful_node_shutdown_withdraws_the_routes_without_a_cordon():
     stage.bgp.close()
     (router,) = stage.bgp.routers.values()
     assert router.ended.subcode == Cease.SHUTDOWN
+
+
+def test_a_session_counts_for_the_status_objects_until_it_has_been_down_for_a_while():
+    stage = Stage(peers=(replace(ONE, name="router"),))
+    (router,) = stage.bgp.routers.values()
+    router.state = State.ACTIVE
+    router.outgoing.begin(None)
+    router.on_news(Changed(State.ACTIVE, State.ESTABLISHED, "reset"))
+    stage.turn()
+    assert (stage.bgp.announced.shown(), stage.bgp.advertised_to(VIP)) == ([], ["router"])
+    assert [offer.ip for offer in stage.bgp.announced.offered()] == [VIP]
+    changes = []
+    stage.bgp.announced.on_change = lambda: changes.append(stage.bgp.advertised_to(VIP))
+    stage.bgp.tick(time.monotonic() + DOWN_S)
+    assert changes == [[]]

@@ -98,6 +98,13 @@ def test_a_short_outage_gets_no_event_but_flapping_does(up_s, warnings):
     assert made.counts()["Node", "bgpSessionDown"] == warnings
 
 
+def test_a_peers_event_does_not_wait_for_the_rate_limit_of_the_node():
+    made = Cluster(bgp(), FIRST, SECOND, nodes=1)
+    made.recorder.full.add("n1")
+    made.look(0, DOWN_S, DOWN_S + 1)
+    assert made.counts()["BGPPeer", "sessionDown"] == 2
+
+
 def test_a_service_gets_no_event_while_one_router_of_two_lives():
     made = Cluster(bgp(), FIRST, SECOND)
     made.up_s = {(name, "second"): 99 for name in made.nodes}
