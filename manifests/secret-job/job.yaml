@@ -41,6 +41,8 @@ metadata:
   annotations:
     # A Job cannot be changed. So Kustomize adds a hash to its name, after all patches and images.
     internal.config.kubernetes.io/needsHashSuffix: enabled
+    # Flux fills in its variables after that, so it may have to replace a Job of the same name.
+    kustomize.toolkit.fluxcd.io/force: enabled
 spec:
   # The finished Job stays, or Flux would run it again at every sync.
   # It does not give up, because a new cluster's network may take long to work.

@@ -39,6 +39,8 @@ def test_the_job_replaces_the_key_and_another_image_gives_it_another_name():
     assert role["rules"] == [{"apiGroups": [""], "resources": ["secrets"], "verbs": ["create"]}]
     assert added("example/vipring:v1")[-1] == job
     assert added("other/vipring:v1")[-1]["metadata"]["name"] != job["metadata"]["name"]
+    # A Flux variable in the image changes the Job without changing its name.
+    assert job["metadata"]["annotations"]["kustomize.toolkit.fluxcd.io/force"] == "enabled"
 
 
 def test_offline_each_run_has_a_new_key():
