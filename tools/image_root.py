@@ -203,7 +203,9 @@ def check_libnftables(sources: Sources, chosen: Iterable[str]) -> None:
         if found is None:
             raise RootError(f"dpkg does not know the version of {name}; {way_out}")
         version = found[1]
-        if tuple(map(int, version.split("."))) >= _CRASHING_LIBNFTABLES:
+        numbers = tuple(map(int, version.split(".")))
+        # A fourth number marks a release of a stable branch. That of 1.0.6 has the change as a backport.
+        if numbers >= _CRASHING_LIBNFTABLES or len(numbers) > len(_CRASHING_LIBNFTABLES):
             raise RootError(
                 f"libnftables {version} would crash the older nft of kube-proxy, Calico or a node; {way_out}"
             )

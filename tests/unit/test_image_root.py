@@ -55,7 +55,13 @@ def test_a_libnftables_before_1_1_2_gets_into_the_image(tmp_path, version):
 
 @pytest.mark.parametrize(
     ("version", "shown"),
-    [("1.1.2-1", "1.1.2"), ("1.1.3-1~bpo12+1", "1.1.3"), ("1.1.10-1", "1.1.10"), ("1:1.2-1", "1.2")],
+    [
+        ("1.0.6.1-1", "1.0.6.1"),
+        ("1.1.2-1", "1.1.2"),
+        ("1.1.3-1~bpo12+1", "1.1.3"),
+        ("1.1.10-1", "1.1.10"),
+        ("1:1.2-1", "1.2"),
+    ],
 )
 def test_a_libnftables_that_crashes_older_nft_is_refused_with_the_way_out(tmp_path, version, shown):
     install(tmp_path / "base", "libnftables1", version, LIBRARY)
