@@ -16,7 +16,7 @@ from collections.abc import Sequence
 from cluster.address import Address
 from cluster.annotations import FROM_POOL
 from cluster.objects import Service
-from controller.outcome import EventFact, LogFact, Outcome
+from controller.outcome import WAITING_FOR_POOL, EventFact, LogFact, Outcome
 
 
 class AllocationGrace:
@@ -55,14 +55,14 @@ class AllocationGrace:
         if not current:
             text = f"{why}: the Service takes no other address for {self._period_s:g} s, in case its pool returns"
             return Outcome(
-                None, error=text, events=(EventFact("Normal", "WaitingForPool", text),), facts=facts
+                None, error=text, events=(EventFact("Warning", WAITING_FOR_POOL, text),), facts=facts
             )
         text = f"{why}: the Service keeps it for {self._period_s:g} s, in case a pool for it arrives"
         first, second = (*current, None)[:2]
         return Outcome(
             first,
             service.metadata.annotations.get(FROM_POOL),
-            events=(EventFact("Normal", "WaitingForPool", text),),
+            events=(EventFact("Warning", WAITING_FOR_POOL, text),),
             facts=facts,
             second=second,
         )

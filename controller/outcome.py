@@ -14,6 +14,9 @@ from cluster.remedies.allocation import Allocation
 from controller.errors import PendingCode
 from controller.reasons import listed
 
+WAITING_FOR_POOL: Final = "WaitingForPool"
+CLEAR_ASSIGNMENT: Final = "ClearAssignment"
+"""The reason of the Event for a lost address. It is a Warning unless the Service has given the address up."""
 _GENERAL: Final = Advice(Allocation.OTHER)
 
 
@@ -32,7 +35,9 @@ class EventFact:
     @property
     def lasting(self) -> bool:
         """Whether the Event reports a persistent problem, which every reconciliation finds again until it is fixed."""
-        return self.type == "Warning" or self.reason in ("AdditionalAssignFailed", "WaitingForPool")
+        if self.reason == CLEAR_ASSIGNMENT:
+            return False
+        return self.type == "Warning" or self.reason == "AdditionalAssignFailed"
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -166,10 +171,9 @@ class Findings:
         self._lost.append(why)
         self._facts.append(cleared(self._key, str(address), reason, why))
         if reason in {"notAllowedByConfig", "inUseByAnother"}:
-            text = f'current IP for "{self._key}" not allowed by config, will attempt for new IP assignment: {why}'
-            self._events.append(EventFact("Normal", "ClearAssignment", text))
+            self._events.append(taken_event(self._key, why))
         elif reason == "familyMismatch":
-            self._events.append(EventFact("Normal", "ClearAssignment", f'Released IP "{address}": {why}'))
+            self._events.append(EventFact("Normal", CLEAR_ASSIGNMENT, f'Released IP "{address}": {why}'))
 
     def record_failure(self, error: str, code: PendingCode, advice: Advice) -> None:
         """Record the error, log line and warning Event for a failed allocation."""
@@ -229,6 +233,12 @@ class Findings:
             error_code=self._error_code,
             advice=self._advice,
         )
+
+
+def taken_event(key: str, why: str) -> EventFact:
+    """The Warning for a Service that loses an address without having asked for another."""
+    text = f'current IP for "{key}" not allowed by config, will attempt for new IP assignment: {why}'
+    return EventFact("Warning", CLEAR_ASSIGNMENT, text)
 
 
 def cleared(key: str, ip: str, reason: str, why: str = "") -> LogFact:

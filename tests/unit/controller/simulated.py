@@ -13,6 +13,7 @@ class Cluster:
         self.now = 0.0
         self.services = {}
         self.events = []
+        self.posted = []
         for each in services:
             self.put(each)
         self.core.set_synced()
@@ -33,6 +34,7 @@ class Cluster:
         self.core.handle_timer(self.now)
         while (step := self.core.step()) is not None:
             self.events += [(event.type, event.reason) for event in step.events]
+            self.posted += step.events
             if step.write:
                 key = step.service.metadata.key
                 wanted = self.core.take_write(key)

@@ -40,7 +40,7 @@ def test_a_service_is_renumbered_only_after_the_grace_period(pools, then, restar
     cluster.run_and_read_ips(GRACE_S / 2)
     cluster.apply(resources(*pools))
     assert cluster.run_and_read_ips(GRACE_S / 2 - 0.25) == [A0]
-    assert [each for each in cluster.events if each[1] != "IPAllocated"] == [("Normal", "WaitingForPool")]
+    assert [each for each in cluster.events if each[1] != "IPAllocated"] == [("Warning", "WaitingForPool")]
     assert (cluster.core.config_error, list(cluster.core.grace.waiting)) == (None, ["default/web"])
     assert cluster.run_and_read_ips(0.25) == then
     assert cluster.core.grace.waiting == {}

@@ -180,7 +180,13 @@ def test_why_there_is_no_address(pools, web, error):
         ([A], WEB, "Normal", "IPAllocated", f'Assigned IP ["{A0}"]'),
         ([BOTH], dual(), "Normal", "IPAllocated", f'Assigned IP ["{C0}" "{SIX}"]'),
         ([BOTH], dual(ingress=[C0]), "Normal", "IPAllocated", f'Assigned additional IP "{SIX}"'),
-        ([A], service(ingress=[B0]), "Normal", "ClearAssignment", 'current IP for "default/web" not allowed'),
+        (
+            [A],
+            service(ingress=[B0]),
+            "Warning",
+            "ClearAssignment",
+            'current IP for "default/web" not allowed',
+        ),
         ([A], dual(), "Normal", "AdditionalAssignFailed", "cannot assign additional IP in PreferDualStack"),
         (
             [A],
