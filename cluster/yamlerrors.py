@@ -11,6 +11,8 @@ from cluster.yamlbounds import MAX_DEPTH, BoundError
 
 _NO_TEXT: Final = re.compile(r"[^\t\n\r -~\x85\xa0-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 """Matches the characters that YAML 1.1 forbids in a stream (section 5.1)."""
+_DIRECTIVE: Final = re.compile(r"\s*(?:- +|[^#\s]+: +)*\{[{%]")
+"""Matches a line of a Helm or Jinja template whose value, or whose whole content, is a directive."""
 PLAIN_KEY: Final = "a key must be plain text"
 NEEDS_QUOTES: Final = {
     "!": "a value that begins with ! is read as a tag: it needs quotes",
@@ -36,6 +38,8 @@ def yaml_problem(error: yaml.YAMLError | UnicodeError, text: str) -> tuple[int |
         problem = f"nested deeper than {MAX_DEPTH} levels"
     elif "unhashable" in problem:
         problem = f"{PLAIN_KEY} (a template that was not filled in?)"
+    elif (directive := _directive_near(text, error)) is not None:
+        problem = f"line {directive} belongs to a template, so render the file first, as with `helm template`"
     elif isinstance(error, yaml.constructor.ConstructorError) or "tag" in problem:
         problem = NEEDS_QUOTES["!"]
     elif "alias" in problem:
@@ -52,6 +56,13 @@ def yaml_problem(error: yaml.YAMLError | UnicodeError, text: str) -> tuple[int |
     elif error.context and error.context_mark is not None and error.context_mark.line != mark.line:
         problem += f" {error.context} that begins in line {error.context_mark.line + 1}"
     return line, f"is not YAML: {problem}{_unseen_near(text, line)}"
+
+
+def _directive_near(text: str, error: yaml.MarkedYAMLError) -> int | None:
+    """Return the number of a template's line at which the parser has failed, or just before."""
+    lines = (mark.line + 1 for mark in (error.problem_mark, error.context_mark) if mark is not None)
+    near = (number for line in lines for number in (line, line - 1))
+    return min((number for number in near if _DIRECTIVE.match(_line(text, number))), default=None)
 
 
 def _indentation(text: str, line: int) -> str:

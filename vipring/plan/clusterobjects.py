@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 import msgspec
@@ -9,8 +10,10 @@ import msgspec
 from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import BASIC_AUTH, CONFIGURING, PEER, POOL, Resource
 from cluster.config.resources.peers import secret_named
-from vipring.kube.client import if_there, visible
-from vipring.kube.objects import Ref, Tree
+from cluster.config.values import is_subdomain
+from cluster.objects import Service
+from vipring.kube.client import if_allowed, if_there, visible
+from vipring.kube.objects import Ref, Tree, at
 
 WHERE: Final = "cluster"
 """The name that messages show in place of a file name for objects from the cluster."""
@@ -33,6 +36,31 @@ async def cluster_document(client: ApiClient, namespace: str) -> tuple[str, str]
         ref = Ref("Secret", namespace)
         secrets, _ = await client.list(ref.path, Tree, field_selector=f"type={BASIC_AUTH}", limit=_PAGE)
         items += ref.typed(secrets)
+    return _document(items)
+
+
+async def selected_pods(client: ApiClient, services: Iterable[Service]) -> tuple[str, str]:
+    """Fetch the Pods in these Services' namespaces, as far as that is allowed, and return those that they select.
+
+    Raises ClusterError.
+    """
+    selectors: dict[str, list[dict[str, str]]] = {}
+    for service in services:
+        selectors.setdefault(service.metadata.namespace, []).append(service.spec.selector or {})
+    items: list[Tree] = []
+    for namespace, wanted in selectors.items():
+        if not is_subdomain(namespace):
+            continue
+        ref = Ref("Pod", namespace)
+        listed = await if_allowed(client.list(ref.path, Tree, limit=_PAGE))
+        for pod in ref.typed(listed[0]) if listed is not None else ():
+            labels = at(pod, "metadata", "labels").items()
+            if any(selector.items() <= labels for selector in wanted):
+                items.append(pod)
+    return _document(items)
+
+
+def _document(items: list[Tree]) -> tuple[str, str]:
     return WHERE, msgspec.json.encode({"apiVersion": "v1", "kind": "List", "items": items}).decode()
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import gc
 import sys
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import contextmanager
 from enum import StrEnum
 from functools import cache, partial
@@ -18,6 +18,7 @@ import yaml
 from cluster.api.client import ApiClient
 from cluster.config.configmap import config_of
 from cluster.errors import ConfigError
+from cluster.text import shown
 from cluster.yamlfiles import FileDumper
 from election.order import Order
 from vipring.health.catalog import Finding
@@ -29,11 +30,11 @@ from vipring.kube.client import SourceError, Where
 from vipring.kube.installation import locate
 from vipring.manifests import NAMESPACE
 from vipring.plan import render
-from vipring.plan.clusterobjects import cluster_document, has_crds
+from vipring.plan.clusterobjects import cluster_document, has_crds, selected_pods
 from vipring.plan.configmap import CONFIG_NAME, chosen_config
 from vipring.plan.convert import converted
 from vipring.plan.installation import installed
-from vipring.plan.objectfiles import load, text_of
+from vipring.plan.objectfiles import Objects, load, text_of
 from vipring.plan.overlay import plan_overlay
 from vipring.plan.planner import plan as work_out
 from vipring.plan.unannounced import Observed, observed
@@ -44,6 +45,7 @@ T = TypeVar("T")
 PLAN_EXAMPLES: Final = examples(
     "vipring plan --live",
     "vipring plan --live --overlay pools.yaml",
+    "vipring plan --live --delete ipaddresspool/old",
     "vipring plan -f config.yaml -f services.yaml --members n1,n2 --json",
 )
 CONVERT_EXAMPLES: Final = examples(
@@ -60,6 +62,7 @@ _PLANNED: Final = frozenset(
         "PoolHostBits",
         "AnnotationIgnored",
         "BgpPoolInSubnet",
+        "AddressLost",
         "UnknownPool",
         "PoolExhausted",
         "ServicePending",
@@ -145,6 +148,14 @@ def plan(
         list[str] | None,
         typer.Option("--overlay", metavar="FILE", help="Show what `kubectl apply -f FILE` would change."),
     ] = None,
+    delete: Annotated[
+        list[str] | None,
+        typer.Option(
+            "--delete",
+            metavar="KIND/NAME",
+            help="Show what deleting this metallb.io resource would change, such as ipaddresspool/old.",
+        ),
+    ] = None,
     live: Live = False,
     kubeconfig: Kubeconfig = None,
     context: Context = None,
@@ -179,15 +190,18 @@ def plan(
 ) -> None:
     """Preview address allocations and announcements for the objects in files or in a cluster. Changes nothing.
 
-    Exit 1 when an object or the configuration is rejected, or a Service gets no address. If Nodes and endpoints are
-    known, also exit 1 when no node announces an address. With --overlay, an unannounced address is an error only if the
-    change causes it.
+    Exit 1 when an object or the configuration is rejected, or a Service gets no address or loses one. If Nodes and
+    endpoints are known, also exit 1 when no node announces an address. With --overlay or --delete, an unannounced
+    address is an error only if the change causes it.
     """
     changes = _read(overlay)
     where, namespace = _cluster(kubeconfig, context, namespace) if live else (None, namespace)
     documents = _documents(files, where)
     alive = [name.strip() for name in members.split(",") if name.strip()] if members is not None else None
     objects = load(documents)
+    changed = _changed(documents, changes, delete or ()) if changes or delete else None
+    if where:
+        _add_selected_pods(where, objects, changed)
     if alive is None and not objects.nodes:
         typer.echo("no Node in the files: give some, or name the nodes with --members", err=True)
     planned = partial(
@@ -204,19 +218,15 @@ def plan(
         planned = partial(planned, has_crds=_ask(has_crds, where))
     found: list[Finding] = []
     if where and installed(objects.pods.values()).namespace is not None:
-        # Use the cluster's current BGP session states and health findings only if no --file or --overlay is given,
-        # because changed objects could make them obsolete.
+        # Use the cluster's current BGP session states and health findings only for the cluster as it is, because
+        # changed objects could make them obsolete.
         snapshot = cache(partial(collect, where, where.ask_s))
-        unchanged = not files and not changes
+        unchanged = not files and changed is None
         planned = partial(planned, observe=cache(partial(_observe, snapshot, where, sessions=unchanged)))
         if unchanged:
             found = about_configuration(snapshot())
             planned = partial(planned, lossy=snapshot().lossy_nodes())
-    if changes:
-        changed = load([*documents, *changes])
-        result = plan_overlay(objects, changed, planned)
-    else:
-        result = planned(objects)
+    result = planned(objects) if changed is None else plan_overlay(objects, changed, planned)
     # If there are other errors, downgrade unannounced addresses to warnings: those errors are often the cause.
     (result.remarks if result.errors else result.errors).extend(result.unannounced or ())
     if where:
@@ -232,6 +242,29 @@ def plan(
                 show_finding(console, finding, where.advice)
     if result.errors:
         raise typer.Exit(1)
+
+
+def _changed(
+    documents: list[tuple[str, str]], overlay: list[tuple[str, str]], deletions: Iterable[str]
+) -> Objects:
+    """Return the objects after --overlay and then --delete. Exits if a deletion names no resource."""
+    changed = load(documents, overlay)
+    for reference in dict.fromkeys(deletions):
+        try:
+            changed.custom.delete(reference)
+        except ValueError as error:
+            fail(f"--delete {shown(reference)}: {error}", 2)
+    return changed
+
+
+def _add_selected_pods(where: Where, present: Objects, changed: Objects | None) -> None:
+    """Add the cluster's Pods from which new Services would get their endpoints."""
+    states = [present] if changed is None else [present, changed]
+    services = [service for objects in states for service in objects.new_services()]
+    if services:
+        pods = load([_ask(lambda client, _: selected_pods(client, services), where)]).pods
+        for objects in states:
+            objects.pods = pods | objects.pods
 
 
 def _observe(snapshot: Callable[[], Snapshot], where: Where, *, sessions: bool) -> Observed:

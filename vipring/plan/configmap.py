@@ -158,7 +158,7 @@ def refusal_while_in_use(objects: Objects, config: Config, lb_class: str | None 
     The controller rejects a configuration that has no pool for an address in use. A Node's IP in a Service's status is
     ignored, because another load balancer wrote it. If `lb_class` is given, Services of other classes are ignored too.
     """
-    nodes = _node_addresses(objects)
+    nodes = node_addresses(objects)
     users: dict[Address, list[str]] = {}
     for key, service in objects.services.items():
         if service.spec.type == "LoadBalancer" and (lb_class is None or is_ours(service, lb_class)):
@@ -205,7 +205,7 @@ def other_controller(objects: Objects, config: Config, lb_class: str = "") -> st
 
     Such a Service is recognised by its ingress IPs: all are IPs of Nodes, and none is in a pool.
     """
-    nodes = _node_addresses(objects)
+    nodes = node_addresses(objects)
     found = []
     for key, service in sorted(objects.services.items()):
         addresses = [address for address in status_addresses(service) if address is not None]
@@ -220,5 +220,6 @@ def other_controller(objects: Objects, config: Config, lb_class: str = "") -> st
     )
 
 
-def _node_addresses(objects: Objects) -> set[str]:
+def node_addresses(objects: Objects) -> set[str]:
+    """Return the Nodes' own addresses. In a Service's status, they are the work of another load balancer."""
     return {entry.address for node in objects.nodes.values() for entry in node.status.addresses}

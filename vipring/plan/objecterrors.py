@@ -9,6 +9,7 @@ from cluster.config.schema import FIELDS
 from cluster.text import quoted, shown
 from vipring.plan.apply import Tree, part
 from vipring.plan.resourcefiles import in_group, misnamed
+from vipring.plan.unrendered import encrypted_object, has_encrypted_kind, unfilled
 
 _GROUPS: Final = {
     "Service": "v1",
@@ -44,6 +45,9 @@ def mistake(kind: str, tree: Tree) -> str | None:
     """Return an error message with advice if a document has a mistake that shows before decoding, else None."""
     if not tree:
         return "no Kubernetes object (does kubectl lack -o yaml?)"
+    matters = not kind or has_encrypted_kind(kind) or in_group(tree) or is_read(kind, tree)
+    if matters and (encrypted := encrypted_object(tree)) is not None:
+        return encrypted
     if not kind:
         if "configInline" in tree:
             return (
@@ -58,7 +62,7 @@ def mistake(kind: str, tree: Tree) -> str | None:
             )
         return "no kind: every Kubernetes object has one"
     if in_group(tree):
-        return misnamed(kind, tree) or _no_text(tree)
+        return misnamed(kind, tree) or _no_text(tree) or unfilled(kind, tree)
     if not is_read(kind, tree):
         return _misspelt(kind, tree)
     if kind == "ConfigMap" and (stray := _beside_data(tree)) is not None:
@@ -69,6 +73,8 @@ def mistake(kind: str, tree: Tree) -> str | None:
         for name, allowed in _CHOICES.items():
             if spec.get(name) and spec[name] not in allowed:
                 return f"spec.{name} must be {' or '.join(allowed)}, is {quoted(str(spec[name]))}"
+        if spec.get("type") == "LoadBalancer":
+            return unfilled(kind, tree)
     return None
 
 
@@ -118,5 +124,7 @@ def _letters(kind: str) -> str:
 
 def title(kind: str, tree: Tree) -> str:
     """Kind, namespace and name of an object, as far as it has them."""
+    if has_encrypted_kind(kind):
+        return "object"
     names = map(part(tree, "metadata").get, ("namespace", "name"))
     return f"{shown(kind) or 'object'} {'/'.join(shown(str(name)) for name in names if name)}".rstrip()

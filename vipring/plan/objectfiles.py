@@ -32,7 +32,9 @@ from vipring.kube.scheduling import PlacedNode
 from vipring.plan.apply import Tree, applied, from_cluster, part
 from vipring.plan.clusterips import after_change, lacks_cluster_ip, with_cluster_ips
 from vipring.plan.objecterrors import is_read, mistake, title
+from vipring.plan.podendpoints import awaits_endpoints, slice_from_pods
 from vipring.plan.resourcefiles import ResourceFiles, belongs, in_group, refused_change
+from vipring.plan.unrendered import encrypted_file
 from vipring.savedtext import encoding_of
 
 T = TypeVar("T", bound=Object)
@@ -80,8 +82,8 @@ class Objects:
     If an object is given twice, the last one wins. But a manifest that follows an object from the cluster is merged
     into it, as by `kubectl apply`.
 
-    Each of the `errors` is one line that names the file and the object. `places` has the file location of each
-    ConfigMap.
+    Each of the `errors` and `remarks` is one line that names the file and the object. `places` has the file
+    location of each ConfigMap.
     """
 
     services: dict[str, Service] = field(default_factory=dict)
@@ -92,7 +94,10 @@ class Objects:
     pods: dict[str, RunningPod] = field(default_factory=dict)
     places: dict[str, Place] = field(default_factory=dict)
     errors: list[str] = field(default_factory=list)
+    remarks: list[str] = field(default_factory=list)
     _trees: dict[tuple[str, str, str], Tree] = field(default_factory=dict)
+    _manifests: dict[tuple[str, str, str], tuple[str, Tree]] = field(default_factory=dict)
+    """The file and the content of each object's last manifest."""
     custom: ResourceFiles = field(default_factory=ResourceFiles)
 
     def add(self, tree: object, where: str) -> None:
@@ -101,23 +106,41 @@ class Objects:
             problem = mistake(kind, item)
             if problem is None and _is_taken(kind, item):
                 try:
-                    applied_tree = self._apply(kind, item)
+                    applied_tree = self._apply(kind, item, where)
                     self._store(kind, applied_tree, where)
                 except msgspec.ValidationError as error:
                     problem = in_words(str(error))
             if problem is not None:
                 self.errors.append(f"{shown(where)}: {title(kind, item)}: {problem}")
 
+    def begin_overlay(self) -> None:
+        """Note that the following manifests are meant to replace the earlier ones."""
+        self._manifests.clear()
+
     def service_slices(self) -> Iterator[EndpointSlice]:
-        """Yield all EndpointSlices. For a Service without any, convert its Endpoints object to one."""
+        """Yield all EndpointSlices. For a Service without any, derive one from its Endpoints, or else from its Pods."""
         yield from self.slices.values()
         served = {piece.service_key for piece in self.slices.values()}
         yield from (_as_slice(endpoints) for key, endpoints in self.endpoints.items() if key not in served)
+        for service in self.new_services():
+            if (piece := slice_from_pods(service, self.pods.values())) is not None:
+                yield piece
 
-    def _apply(self, kind: str, tree: Tree) -> Tree:
+    def new_services(self) -> list[Service]:
+        """Return the LoadBalancers that Kubernetes has yet to give endpoints."""
+        served = {piece.service_key for piece in self.slices.values()} | self.endpoints.keys()
+        return [
+            service
+            for key, service in self.services.items()
+            if key not in served and awaits_endpoints(service)
+        ]
+
+    def _apply(self, kind: str, tree: Tree, where: str) -> Tree:
         """Record and return the object that the cluster would store after `kubectl apply` of the document `tree`."""
         meta = part(tree, "metadata")
         key = kind, str(meta.get("namespace") or _NAMESPACES.get(kind, "")), str(meta.get("name"))
+        if not from_cluster(tree):
+            self._note_manifest(key, tree, where)
         present = self._trees.get(key)
         if present is not None and from_cluster(present) and not from_cluster(tree):
             tree = applied(present, tree)
@@ -127,6 +150,15 @@ class Objects:
                 raise msgspec.ValidationError(refusal)
         self._trees[key] = tree
         return tree
+
+    def _note_manifest(self, key: tuple[str, str, str], tree: Tree, where: str) -> None:
+        earlier_file, earlier = self._manifests.get(key, (where, tree))
+        self._manifests[key] = where, tree
+        if earlier != tree:
+            self.remarks.append(
+                f"{shown(where)}: {title(key[0], tree)}: it replaces the object of that name in {shown(earlier_file)}. "
+                "If it is a patch, merge the two first, as with `kubectl kustomize`"
+            )
 
     def _store(self, kind: str, tree: Tree, where: str) -> None:
         match kind:
@@ -154,9 +186,22 @@ def _is_taken(kind: str, tree: Tree) -> bool:
     return is_read(kind, tree) or belongs(kind, tree)
 
 
-def load(documents: Iterable[tuple[str, str]]) -> Objects:
-    """Load the objects from (file name, YAML or JSON text) pairs. Invalid content is recorded, and never raises."""
+def load(documents: Iterable[tuple[str, str]], overlay: Iterable[tuple[str, str]] = ()) -> Objects:
+    """Load the objects from (file name, YAML or JSON text) pairs. Invalid content is recorded, and never raises.
+
+    The objects of `overlay` are applied afterwards.
+    """
     objects = Objects()
+    found = _add_documents(objects, documents)
+    objects.begin_overlay()
+    found += _add_documents(objects, overlay)
+    if not found and not objects.errors:
+        objects.errors.append("there is no object in the files")
+    return objects
+
+
+def _add_documents(objects: Objects, documents: Iterable[tuple[str, str]]) -> int:
+    """Add the objects of these files, and return the number of YAML or JSON documents in them."""
     found = 0
     for where, text in documents:
         try:
@@ -177,9 +222,7 @@ def load(documents: Iterable[tuple[str, str]]) -> Objects:
             )
         except ValueError:
             objects.errors.append(f"{shown(where)}: is not YAML or JSON")
-    if not found and not objects.errors:
-        objects.errors.append("there is no object in the files")
-    return objects
+    return found
 
 
 class _Twice(NamedTuple):
@@ -230,8 +273,10 @@ _JSON: Final = json.JSONDecoder()
 def text_of(data: bytes) -> str:
     """Decode a file as UTF-8, or as UTF-16 with a BOM, which Windows PowerShell writes.
 
-    Raises ValueError for invalid bytes. For UTF-8, the message names the line.
+    Raises ValueError for an encrypted file and for invalid bytes. For UTF-8, the message names the line.
     """
+    if (encrypted := encrypted_file(data)) is not None:
+        raise ValueError(encrypted)
     try:
         return data.decode(encoding_of(data))
     except UnicodeDecodeError as error:

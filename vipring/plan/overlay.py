@@ -8,10 +8,11 @@ from typing import Final
 
 import msgspec
 
+from cluster.annotations import FROM_POOL
 from cluster.objects import LoadBalancerIngress, LoadBalancerStatus, ServiceStatus
 from speaker.bgp.plan import RoutePlan, reset_by
 from vipring.plan.objectfiles import Objects
-from vipring.plan.planner import Change, PlanResult
+from vipring.plan.planner import Change, PlanResult, annotated
 from vipring.tables import share_texts
 
 _SETTINGS: Final = {
@@ -36,7 +37,10 @@ def plan_overlay(present: Objects, changed: Objects, plan: Callable[[Objects], P
     before = plan(present)
     for key, allocation in before.allocations.items():
         status = ServiceStatus(LoadBalancerStatus([LoadBalancerIngress(ip) for ip in allocation.ips]))
-        changed.services[key] = msgspec.structs.replace(changed.services[key], status=status)
+        service = msgspec.structs.replace(changed.services[key], status=status)
+        if before.source == "resources" and allocation.pool is not None:
+            service = annotated(service, {FROM_POOL: allocation.pool})
+        changed.services[key] = service
     after = plan(changed)
     # A rejected configuration changes nothing, because running processes keep the last valid one.
     after.changes = [] if after.refused else list(_changes(before, after))

@@ -14,7 +14,7 @@ from cluster.config.resources.kinds import CONFIGURING, GROUP, KINDS, PEER, Kind
 from cluster.config.values import is_label_name, is_label_value, is_subdomain
 from cluster.errors import ConfigError
 from cluster.objects import Namespace
-from cluster.text import quoted
+from cluster.text import few, quoted, shown
 from vipring.plan.apply import Tree, part
 
 _OPERATORS: Final = "MetalLB"
@@ -49,11 +49,15 @@ class Filed(NamedTuple):
 
 @dataclass(slots=True)
 class ResourceFiles:
-    """The loaded metallb.io resources by kind and `namespace/name`, Secrets by `namespace/name`, and Namespaces."""
+    """The loaded metallb.io resources by kind and `namespace/name`, Secrets by `namespace/name`, and Namespaces.
+
+    `deleted` are the resources that --delete has removed.
+    """
 
     resources: dict[tuple[Kind, str], Filed] = field(default_factory=dict)
     secrets: dict[str, Secret] = field(default_factory=dict)
     namespaces: dict[str, Namespace] = field(default_factory=dict)
+    deleted: list[Filed] = field(default_factory=list)
 
     def add(self, kind: str, tree: object, where: str) -> None:
         """Store a metallb.io resource, a Secret or a Namespace.
@@ -74,6 +78,25 @@ class ResourceFiles:
             else:
                 namespace = msgspec.convert(tree, Namespace)
                 self.namespaces[namespace.metadata.name] = namespace
+
+    def delete(self, reference: str) -> None:
+        """Remove the resource KIND/NAME, spelt as for kubectl. Raises ValueError, which says what is allowed."""
+        word, _, name = reference.partition("/")
+        spelt = word.lower().removesuffix(f".{GROUP}")
+        kind = next((kind for kind in CONFIGURING if spelt in (kind.name.lower(), kind.plural)), None)
+        if kind is None or not name:
+            kinds = ", ".join(kind.name.lower() for kind in CONFIGURING)
+            raise ValueError(f"must be KIND/NAME, with one of the kinds {kinds}")
+        names = {
+            key: entry.resource.metadata.name for key, entry in self.resources.items() if entry.kind is kind
+        }
+        if name not in names.values():
+            present = few(sorted(set(names.values()))) or "none"
+            raise ValueError(f"there is no {kind.name} {shown(name)}; present: {present}")
+        for key, present_name in names.items():
+            if present_name == name:
+                entry = self.resources.pop(key)
+                self.deleted.append(entry)
 
 
 def _secret(tree: object) -> Secret:

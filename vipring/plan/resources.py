@@ -80,6 +80,7 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
     for name, node in objects.nodes.items():
         sources.set_node(name, node)
     remarks += _near_misses(objects, chosen)
+    _replay_deleted_pools(sources, found.deleted)
     reading = sources.update_reading()
     verdict = sources.validate_resources()
     errors = [f"{shown(files[error.kind, error.name].file)}: {error.line}" for error in verdict.errors]
@@ -97,6 +98,21 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
     if reading.source == "resources" and not errors:
         remarks += _unmatched(objects, list(files.values()))
     return Configured(reading, home, errors, remarks)
+
+
+def _replay_deleted_pools(sources: Sources, deleted: Iterable[Filed]) -> None:
+    """If the last pools are deleted, let `sources` see them come and go, as running processes would.
+
+    Processes that start without any pool take no address away, so their plan would hide the loss.
+    """
+    pools = [entry.resource for entry in deleted if entry.kind is POOL]
+    if sources.resources[POOL] or not pools:
+        return
+    for pool in pools:
+        sources.set_resource(POOL, pool.metadata.name, pool)
+    sources.update_reading()
+    for pool in pools:
+        sources.set_resource(POOL, pool.metadata.name, None)
 
 
 def _near_misses(objects: Objects, chosen: Chosen) -> Iterator[str]:

@@ -132,7 +132,7 @@ def _speakers_warnings(
 ) -> list[str]:
     """Return the speakers' warnings, worded as in `vipring explain` and Events, except for the lines in `reported`."""
     found = dict.fromkeys(decider.pools_over_nodes().values())
-    if decider.addresses() and not (objects.slices or objects.endpoints):
+    if decider.addresses() and not any(objects.service_slices()):
         # If no Service has a uid, the input is not from a cluster, so the addresses already in use there are unknown.
         unknown = not any(service.metadata.uid for service in objects.services.values())
         also = ", and which addresses other Services of the cluster have is not known" if unknown else ""

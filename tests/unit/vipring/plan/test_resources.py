@@ -58,8 +58,8 @@ def test_resources_alone(run):
         (pool(name="b", namespace="default"), "a.yaml: IPAddressPool default/b: it is ignored"),
         (pool(namespace=None), "names no namespace, so metallb-system is assumed"),
         (
-            l2("nodeSelectors: [{}, {matchLabels: {rack: z}}]"),
-            "L2Advertisement a: spec.nodeSelectors[1]: selects no Node",
+            l2("nodeSelectors: [{}, {matchLabels: {rack: z}}]", name="b"),
+            "L2Advertisement b: spec.nodeSelectors[1]: selects no Node",
         ),
         (
             l2("serviceSelectors: [{matchLabels: {a: z}}]", name="b"),
