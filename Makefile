@@ -199,10 +199,11 @@ lint: $(STAMP)  ## ruff, mypy --strict and the import contracts
 
 COMPILE = $(BIN)/uv pip compile --quiet --universal --generate-hashes --no-emit-index-url --no-header --python-version 3.11 $(ARGS)
 
+# Only the command line logs in by a kubeconfig's auth-provider, so the image does without the package kubernetes.
 lock: $(STAMP)  ## renew the lock files (ARGS=--upgrade for newer versions)
 	$(BIN)/python -m pip install --quiet uv
 	$(COMPILE) pyproject.toml --all-extras -o requirements/dev.txt
-	$(COMPILE) pyproject.toml -o requirements/image.txt
+	echo kubernetes | $(COMPILE) pyproject.toml --excludes - -o requirements/image.txt
 	echo hatchling | $(COMPILE) - --constraint requirements/dev.txt --no-annotate -o requirements/build.txt
 
 ##@ Test with real routers, kernels and Kubernetes

@@ -172,8 +172,17 @@ def progress_line() -> Iterator[Callable[[str], None]]:
     if not errors.is_terminal:
         yield lambda _: None
         return
-    with errors.status("") as line:
-        yield lambda text: line.update(Text(printable(text)))
+    line = errors.status("")
+
+    def show(text: str) -> None:
+        line.update(Text(printable(text)))
+        # The line appears only with the first step, because it would erase the prompt of a login plugin.
+        line.start()
+
+    try:
+        yield show
+    finally:
+        line.stop()
 
 
 def tell(text: str) -> None:

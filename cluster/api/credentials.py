@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
+from cluster.api.execplugin import ExecLogin
 from cluster.api.files import Stamp, cannot_read, read_bytes, stamp
 from cluster.api.tls import ClientTls
 from cluster.errors import CredentialsError
@@ -92,7 +93,7 @@ class Access:
     `tls` is None for plain HTTP. A `ClientTls` reloads its own files. For an `ssl.SSLContext`, `ca_file` names the CA
     file if that may change at run time. `server_name` overrides the host of `server` in certificate verification.
     `proxy_from` names the setting that `proxy` came from, for messages. `headers` are sent with every request, as for
-    impersonation.
+    impersonation. `plugin` supplies the token or the certificate of `tls`, if the login is by an `exec` plugin.
     """
 
     server: str
@@ -104,6 +105,7 @@ class Access:
     proxy: str | None = None
     proxy_from: str = "proxy-url"
     headers: tuple[tuple[str, str], ...] = ()
+    plugin: ExecLogin | None = None
 
     def renew_cas(self) -> None:
         """Add the CAs now in `ca_file` to those that new connections trust, after a failed verification."""

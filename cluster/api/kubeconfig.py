@@ -18,15 +18,22 @@ from urllib.parse import quote, urlsplit, urlunsplit
 import msgspec
 
 from cluster.api.credentials import Access, StaticToken, TokenFile, TokenSource
+from cluster.api.execplugin import ExecLogin, ExecPlugin, exec_login
 from cluster.api.files import cannot_read, read_bytes
-from cluster.api.plugins import plugin_login
+from cluster.api.plugins import provider_login
 from cluster.api.proxies import proxy_of_environment
 from cluster.api.tls import ClientTls
 from cluster.errors import CredentialsError
 from cluster.text import few
 
 _IN_HEADER_NAMES: Final = "!#$&'*+-.^_`|~"
+_EXEC_EXTENSION: Final = "client.authentication.k8s.io/exec"
 _PATH_SEPARATOR: Final = ";" if sys.platform == "win32" else ":"
+
+
+class _Extension(msgspec.Struct, frozen=True):
+    name: str = ""
+    extension: object = None
 
 
 class _Cluster(msgspec.Struct, frozen=True, rename="kebab"):
@@ -36,6 +43,7 @@ class _Cluster(msgspec.Struct, frozen=True, rename="kebab"):
     insecure_skip_tls_verify: bool = False
     tls_server_name: str = ""
     proxy_url: str = ""
+    extensions: list[_Extension] = []
 
 
 class _User(msgspec.Struct, frozen=True, rename="kebab"):
@@ -46,12 +54,16 @@ class _User(msgspec.Struct, frozen=True, rename="kebab"):
     client_key: str = ""
     client_key_data: str = ""
     username: str = ""
-    exec_plugin: dict[str, object] | None = msgspec.field(default=None, name="exec")
+    exec_plugin: ExecPlugin | None = msgspec.field(default=None, name="exec")
     auth_provider: dict[str, object] | None = None
     as_: str = msgspec.field(default="", name="as")
     as_uid: str = ""
     as_groups: list[str] = []
     as_user_extra: dict[str, list[str]] = {}
+
+    @property
+    def has_certificate(self) -> bool:
+        return bool(self.client_certificate or self.client_certificate_data)
 
 
 class _Context(msgspec.Struct, frozen=True):
@@ -122,8 +134,8 @@ def kubeconfig_access(
 ) -> Access:
     """Load the API server's address and credentials from kubeconfig files. The first to define a name wins.
 
-    Certificates, tokens and token files are handled here, and plugins (`exec`, `auth-provider`) by the package
-    `kubernetes`. Without a `proxy-url`, the proxy comes from the environment. No credentials are sent over plain HTTP.
+    As in kubectl, an `exec` plugin runs only for a user without a token or a certificate. Without a `proxy-url`, the
+    proxy comes from the environment. No credentials are sent over plain HTTP.
     Raises a CredentialsError that names the file or the entry.
     """
     where = _PATH_SEPARATOR.join(str(path) for path in paths)
@@ -146,17 +158,20 @@ def kubeconfig_access(
     whose = f"{where}: user {chosen.user!r}"
     headers = _impersonation(user, whose)
     secure = server.startswith("https://")
-    if secure and (user.exec_plugin or user.auth_provider):
-        token, cert_file, key_file = plugin_login(where, name, user.exec_plugin or {})
-        user = _User(client_certificate=cert_file, client_key=key_file)
-    else:
-        token = _token(user, user_base, whose) if secure else None
+    token = None
+    plugin = None
+    if secure:
+        token = provider_login(where, name) if user.auth_provider else _token(user, user_base, whose)
+        if user.exec_plugin and token is None and not user.has_certificate:
+            info = _cluster_info(base, cluster, server) if user.exec_plugin.provide_cluster_info else b""
+            plugin = exec_login(user.exec_plugin, user_base, info, f"{where}: context {name!r}")
     proxy = (cluster.proxy_url, "proxy-url") if cluster.proxy_url else proxy_of_environment(server, environ)
     return Access(
         server=server,
         namespace=chosen.namespace or "default",
-        tls=_tls(base, cluster, user_base, user, where) if secure else None,
+        tls=_tls(base, cluster, user_base, user, plugin, where) if secure else None,
         token=token,
+        plugin=plugin,
         server_name=cluster.tls_server_name or None,
         proxy=proxy[0] if proxy else None,
         proxy_from=proxy[1] if proxy else "",
@@ -187,11 +202,32 @@ def _token(user: _User, base: Path, whose: str) -> TokenSource | None:
         return TokenFile(base / user.token_file, user.token or None)
     if user.token:
         return StaticToken(user.token, f"{whose}: token")
-    if user.username and not (user.client_certificate or user.client_certificate_data):
+    if user.username and not (user.has_certificate or user.exec_plugin):
         raise CredentialsError(
             f"{whose}: logs in by password, which no API server takes since Kubernetes 1.19"
         )
     return None
+
+
+def _cluster_info(base: Path, cluster: _Cluster, server: str) -> bytes:
+    """Describe the cluster in JSON, for an `exec` plugin with `provideClusterInfo`."""
+    authority = "".join(cluster.certificate_authority_data.split())
+    if cluster.certificate_authority and not authority:
+        path = base / cluster.certificate_authority
+        try:
+            authority = base64.b64encode(read_bytes(path)).decode()
+        except OSError as error:
+            raise cannot_read(path, error) from error
+    configs = (entry.extension for entry in cluster.extensions if entry.name == _EXEC_EXTENSION)
+    info = {
+        "server": server,
+        "tls-server-name": cluster.tls_server_name,
+        "insecure-skip-tls-verify": cluster.insecure_skip_tls_verify,
+        "certificate-authority-data": authority,
+        "proxy-url": cluster.proxy_url,
+        "config": next(configs, None),
+    }
+    return msgspec.json.encode({key: value for key, value in info.items() if value})
 
 
 def _impersonation(user: _User, whose: str) -> tuple[tuple[str, str], ...]:
@@ -208,7 +244,9 @@ def _impersonation(user: _User, whose: str) -> tuple[tuple[str, str], ...]:
     return tuple((name, value) for name, value in headers if value)
 
 
-def _tls(base: Path, cluster: _Cluster, user_base: Path, user: _User, where: str) -> ClientTls:
+def _tls(
+    base: Path, cluster: _Cluster, user_base: Path, user: _User, plugin: ExecLogin | None, where: str
+) -> ClientTls:
     """Build the TLS settings from a kubeconfig's cluster and user entries.
 
     The cluster's file names are relative to `base`, and the user's to `user_base`. `where` begins error messages.
@@ -226,6 +264,7 @@ def _tls(base: Path, cluster: _Cluster, user_base: Path, user: _User, where: str
         cert_data=_decoded(user.client_certificate_data, f"{where}: client-certificate-data"),
         key_file=user_base / user.client_key if user.client_key else None,
         key_data=_decoded(user.client_key_data, f"{where}: client-key-data"),
+        supply=plugin.certificate if plugin else None,
     )
 
 

@@ -1,23 +1,19 @@
-"""Runs a kubeconfig's credential plugins (`exec`, `auth-provider`) through the Python package `kubernetes`."""
+"""Runs a kubeconfig's `auth-provider` through the Python package `kubernetes`."""
 
 from __future__ import annotations
 
 import logging  # noqa: TID251  (the package `kubernetes` reports a failed login only through logging)
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from typing_extensions import override
 
-from cluster.api.credentials import TokenSource
 from cluster.errors import CredentialsError
-from cluster.text import quoted, shown
+from cluster.text import shown
 
 
 class _PluginConfiguration(Protocol):
     """The part of kubernetes.client.Configuration that is read here."""
-
-    cert_file: str | None
-    key_file: str | None
 
     def get_api_key_with_prefix(self, identifier: str, alias: str | None = None) -> str | None: ...
 
@@ -29,18 +25,18 @@ def _token_of(configuration: _PluginConfiguration) -> str:
 
 
 class PluginToken:
-    """The Authorization value that a login plugin produced, renewed by running the plugin again."""
+    """The Authorization value that an auth-provider produced, renewed by asking the provider again."""
 
     def __init__(self, token: str, load: Callable[[], _PluginConfiguration]) -> None:
         self._token = token
         self._load = load
 
     def current(self) -> str:
-        """The token the plugin gave."""
+        """The token that the provider gave."""
         return self._token
 
     def refresh(self) -> bool:
-        """Run the plugin again (it may start a program: call this in a thread)."""
+        """Ask the provider again (it may start a program: call this in a thread)."""
         before = self._token
         loaded = self._load()
         self._token = _token_of(loaded) or before
@@ -59,38 +55,28 @@ class _Heard(logging.Handler):
         self.texts.append(record.getMessage())
 
 
-def _why_no_login(plugin: Mapping[str, object], logged: Sequence[str]) -> str:
-    """Explain in one line why a credential plugin returned no credentials. `logged` has the captured log messages."""
-    program = str(plugin.get("command") or "")
-    if program and any(text.startswith("[Errno 2]") and program in text for text in logged):
-        hint = str(plugin.get("installHint") or "")
-        return (
-            f"the login program {quoted(program)} is not installed{f': {shown(_line(hint))}' if hint else ''}"
-        )
+def _why_no_login(logged: Sequence[str]) -> str:
+    """Explain in one line why an auth-provider returned no token. `logged` has the captured log messages."""
     if logged:
         return f"the login failed: {shown(_line(logged[-1]), 500)}"
-    return "the login gave neither token nor certificate"
+    return "the login gave no token"
 
 
 def _line(text: str) -> str:
     return " ".join(text.split())
 
 
-def plugin_login(
-    where: str, context: str, plugin: Mapping[str, object]
-) -> tuple[TokenSource | None, str, str]:
-    """Run a credential plugin, and return its token source, certificate file and key file, where present.
+def provider_login(where: str, context: str) -> PluginToken:
+    """Log in by a context's auth-provider, such as `oidc`.
 
-    `where` lists the kubeconfig's files as $KUBECONFIG does, and `plugin` is its `exec` section. Raises
-    CredentialsError with the cause.
+    `where` lists the kubeconfig's files as $KUBECONFIG does. Raises CredentialsError with the cause.
     """
     try:
         from kubernetes import client, config
     except ImportError as error:
         raise CredentialsError(
-            f"{where}: context {context!r} logs in by a plugin, "
-            "which needs the Python package kubernetes beside vipring: "
-            "pipx inject vipring kubernetes, or pip install kubernetes"
+            f"{where}: context {context!r} logs in by an auth-provider, which needs the Python package kubernetes. "
+            "vipring's wheel brings it along, but its image does not"
         ) from error
 
     heard = _Heard()
@@ -108,8 +94,7 @@ def plugin_login(
             logging.getLogger().removeHandler(heard)
         return loaded
 
-    loaded = load()
-    token = _token_of(loaded)
-    if not token and not loaded.cert_file:
-        raise CredentialsError(f"{where}: context {context!r}: {_why_no_login(plugin, heard.texts)}")
-    return PluginToken(token, load) if token else None, loaded.cert_file or "", loaded.key_file or ""
+    token = _token_of(load())
+    if not token:
+        raise CredentialsError(f"{where}: context {context!r}: {_why_no_login(heard.texts)}")
+    return PluginToken(token, load)

@@ -12,6 +12,7 @@ import binascii
 import re
 import ssl
 import tempfile
+from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime
 from pathlib import Path
@@ -42,7 +43,7 @@ class ClientTls:
 
     Each `*_data` argument takes precedence over its `*_file`. Without a CA, the system's CAs are trusted. The
     constructor raises a CredentialsError that names an unusable file. After later errors, the last valid content stays
-    in use.
+    in use. `supply` returns the current certificate and key in PEM form, in place of their four arguments.
     """
 
     def __init__(
@@ -55,11 +56,13 @@ class ClientTls:
         cert_data: bytes | None = None,
         key_file: Path | None = None,
         key_data: bytes | None = None,
+        supply: Callable[[], bytes] | None = None,
     ) -> None:
         self._verify = verify
         self._ca = _Content(None if ca_data else ca_file, ca_data)
         self._cert = _Content(None if cert_data else cert_file, cert_data)
         self._key = _Content(None if key_data else key_file, key_data)
+        self._supply = supply
         self._anchors: list[bytes] = []
         self._vouched: ssl.SSLContext | None = None
         self._reload()
@@ -99,6 +102,10 @@ class ClientTls:
     def _reload(self) -> bool:
         """Reload the CA, certificate and key files, and return whether any content has changed."""
         changed = False
+        if self._supply is not None:
+            supplied = self._supply()
+            changed = supplied != self._cert.data
+            self._cert.data = supplied
         for content in (self._ca, self._cert, self._key):
             changed |= content.reload()
         return changed

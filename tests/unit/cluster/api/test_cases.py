@@ -17,7 +17,7 @@ from cluster.api.client import ApiClient, process_access
 from cluster.api.connections import Connections
 from cluster.api.credentials import Access
 from cluster.api.events import EventRecorder, ObjectReference
-from cluster.api.plugins import plugin_login
+from cluster.api.plugins import provider_login
 from cluster.api.reflector import Reflector
 from cluster.api.watch import Deleted, Upserted
 from cluster.errors import ClusterError
@@ -359,24 +359,16 @@ def test_a_part_is_listed_beside_the_watch(play):
 
 
 LOGINS = {
-    "a certificate": ({}, [], {"cert_file": "cert", "key_file": "key"}),
-    "tokens": ({}, [], {"tokens": ["Bearer a", "Bearer b", None]}),
-    "nothing": ({}, [], {}),
-    "no program": (
-        {"command": "login", "installHint": "Install\nit."},
-        ["other", "[Errno 2] No such file: login"],
-        {},
-    ),
-    "no program and no hint": ({"command": "login"}, ["[Errno 2] No such file: login"], {}),
-    "no other file": ({"command": "login"}, ["login fails", "[Errno 2] No such file: other"], {}),
-    "no file of a provider": ({}, ["[Errno 2] No such file"], {}),
-    "an exception": ({}, [], {"error": ValueError("two\nlines")}),
+    "tokens": ([], {"tokens": ["Bearer a", "Bearer b", None]}),
+    "nothing": ([], {}),
+    "no file of a provider": (["[Errno 2] No such file"], {}),
+    "an exception": ([], {"error": ValueError("two\nlines")}),
 }
 
 
 @pytest.mark.parametrize("case", LOGINS)
-def test_logins_by_a_plugin(case, monkeypatch):
-    plugin, logged, result = LOGINS[case]
+def test_logins_by_a_provider(case, monkeypatch):
+    logged, result = LOGINS[case]
     tokens = iter(result.get("tokens", ()))
     handlers = list(logging.getLogger().handlers)
 
@@ -387,20 +379,18 @@ def test_logins_by_a_plugin(case, monkeypatch):
             raise result["error"]
         vars(client_configuration).update(result, get_api_key_with_prefix=lambda *_, **__: next(tokens, None))
 
-    client = SimpleNamespace(Configuration=lambda: SimpleNamespace(cert_file=None, key_file=None))
+    client = SimpleNamespace(Configuration=SimpleNamespace)
     monkeypatch.setitem(
         sys.modules,
         "kubernetes",
         SimpleNamespace(client=client, config=SimpleNamespace(load_kube_config=load_kube_config)),
     )
     try:
-        token, *files = plugin_login("config", "lab", plugin)
-        record(f"certificate and key: {files}")
-        if token:
-            record(f"token {token.current()}")
-            for _ in range(2):
-                renewed = token.refresh()
-                record(f"{'renewed' if renewed else 'not renewed'}: token {token.current()}")
+        token = provider_login("config", "lab")
+        record(f"token {token.current()}")
+        for _ in range(2):
+            renewed = token.refresh()
+            record(f"{'renewed' if renewed else 'not renewed'}: token {token.current()}")
     except ClusterError as error:
         record(error)
     assert logging.getLogger().handlers == handlers

@@ -384,7 +384,7 @@ def test_absent_kubeconfig(tmp_path: Path) -> None:
 
 @pytest.mark.system
 async def test_login_by_program(tmp_path: Path) -> None:
-    """The official client runs the program; it may log in anew when the server refuses the token."""
+    """The program runs again when the server refuses the token."""
     program = tmp_path / "login"
     counter = tmp_path / "count"
     program.write_text(
@@ -411,24 +411,26 @@ echo '{{"apiVersion":"client.authentication.k8s.io/v1","kind":"ExecCredential",\
 
 @pytest.mark.system
 @pytest.mark.parametrize(
-    ("plugin", "why"),
+    ("plugin", "why", "printed"),
     [
         (
             "command: /nonexistent/login, installHint: 'get it\\n from us'",
             'the login program "/nonexistent/login" is not installed: get it\\n from us',
+            "",
         ),
         (
             "command: sh, args: [-c, 'echo token expired >&2; exit 3']",
-            "the login failed: exec: process returned 3. token expired",
+            'the login program "sh" failed with exit status 3',
+            "token expired\n",
         ),
     ],
 )
 def test_login_by_program_that_fails(
-    tmp_path: Path, plugin: str, why: str, capfd: pytest.CaptureFixture[str]
+    tmp_path: Path, plugin: str, why: str, printed: str, capfd: pytest.CaptureFixture[str]
 ) -> None:
     user = f"exec: {{apiVersion: client.authentication.k8s.io/v1, {plugin}, interactiveMode: Never}}"
     file = write_kubeconfig(tmp_path / "config", "https://127.0.0.1:1", user=user)
     with pytest.raises(CredentialsError) as caught:
         kubeconfig_access([file])
     assert str(caught.value) == f"{file}: context 'lab': {why}"
-    assert capfd.readouterr().err == ""
+    assert capfd.readouterr().err == printed

@@ -15,7 +15,7 @@ import yaml
 from cluster.api.credentials import TokenFile
 from cluster.api.files import cannot_read
 from cluster.api.kubeconfig import kubeconfig_access, kubeconfig_paths
-from cluster.api.plugins import plugin_login
+from cluster.api.plugins import provider_login
 from cluster.api.proxies import proxy_of_environment
 from cluster.errors import CredentialsError
 from tests.authorities import issue
@@ -120,11 +120,11 @@ def test_an_error_without_a_number_is_shown_by_its_text():
     assert str(cannot_read(Path("token"), OSError("gone"))) == "token: cannot be read: gone"
 
 
-def test_a_plugin_without_the_package_kubernetes_says_how_to_install_it(monkeypatch):
+def test_a_provider_says_that_the_image_lacks_the_package_kubernetes(monkeypatch):
     monkeypatch.setitem(sys.modules, "kubernetes", None)
-    assert problem(plugin_login, "config", "lab", {}) == (
-        "config: context 'lab' logs in by a plugin, which needs the Python package kubernetes beside vipring: "
-        "pipx inject vipring kubernetes, or pip install kubernetes"
+    assert problem(provider_login, "config", "lab") == (
+        "config: context 'lab' logs in by an auth-provider, which needs the Python package kubernetes. "
+        "vipring's wheel brings it along, but its image does not"
     )
 
 
@@ -133,18 +133,17 @@ def test_a_plugin_without_the_package_kubernetes_says_how_to_install_it(monkeypa
     [
         ("x" * 500, "x" * 500),
         ("x" * 501, "x" * 500 + "… (501 characters)"),
-        ("[Errno 2] No such file: None", "[Errno 2] No such file: None"),
     ],
-    ids=["long", "too long", "no program to blame"],
+    ids=["long", "too long"],
 )
 def test_a_failed_login_of_a_provider_quotes_the_log(logged, shown, monkeypatch):
-    nothing = SimpleNamespace(cert_file=None, get_api_key_with_prefix=lambda *_, **__: None)
+    nothing = SimpleNamespace(get_api_key_with_prefix=lambda *_, **__: None)
     kubernetes = SimpleNamespace(
         client=SimpleNamespace(Configuration=lambda: nothing),
         config=SimpleNamespace(load_kube_config=lambda **_: logging.getLogger().error(logged)),
     )
     monkeypatch.setitem(sys.modules, "kubernetes", kubernetes)
-    assert problem(plugin_login, "config", "lab", {}) == f"config: context 'lab': the login failed: {shown}"
+    assert problem(provider_login, "config", "lab") == f"config: context 'lab': the login failed: {shown}"
 
 
 @pytest.mark.parametrize(

@@ -370,17 +370,14 @@ KUBECONFIGS = {
     "a group with a line break": (INSECURE, {"as": "u", "as-groups": ["a\n"]}),
     "impersonation": (INSECURE, {"as": "u"}),
     "an auth-provider": (INSECURE, {"auth-provider": {"name": "x"}}),
-    "a plugin before a certificate": (INSECURE, {"exec": {"command": "x"}, "client-certificate": "ignored"}),
+    "a token before a plugin": (INSECURE, {"exec": {"command": "x"}, "token": "t"}),
 }
 
 
 @pytest.mark.parametrize("case", KUBECONFIGS)
 def test_kubeconfigs(case, tmp_path, monkeypatch):
     cluster, user = KUBECONFIGS[case]
-    monkeypatch.setattr(
-        "cluster.api.kubeconfig.plugin_login",
-        lambda *given: (StaticToken("of-a-program" if given[2] else "of-a-provider", ""), "", ""),
-    )
+    monkeypatch.setattr("cluster.api.kubeconfig.provider_login", lambda *_: StaticToken("of-a-provider", ""))
     entries = {
         "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}, None],
         "clusters": [{"name": "a", "cluster": cluster}],
