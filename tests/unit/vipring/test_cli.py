@@ -300,9 +300,17 @@ def test_moments_of_other_zones_and_the_mark_of_a_disagreement() -> None:
 def test_the_example_of_logs_is_all_of_them() -> None:
     helped = runner.invoke(app, ["members", "--help"])
     assert (
-        "--tail=-1 --max-log-requests=1000 --ignore-errors --prefix | vipring members --from-logs -"
+        "--tail=-1 --prefix --ignore-errors --request-timeout=5s | vipring members --from-logs -"
         in helped.output
     )
+
+
+def test_a_log_that_kubectl_could_not_read_is_named() -> None:
+    text = f'error: Get "https://198.18.0.12:10250/containerLogs": no route to host\n{LINE}\n'
+    result = runner.invoke(app, ["members", "--from-logs", "-", "--json"], input=text)
+    assert list(json.loads(result.stdout)["members"]) == ["n2"]
+    assert "a log is missing or incomplete" in result.stderr
+    assert "198.18.0.12" in result.stderr
 
 
 PLAN = """
