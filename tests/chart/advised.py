@@ -48,7 +48,7 @@ def only(documents, kind: str) -> dict:
 
 def installation(helm: Helm) -> list[dict]:
     """Return the objects that the README's commands create."""
-    readme = page("README.md")
+    readme = page("README.md").partition("## Install it")[2]
     (command,) = re.findall(r"^helm install (.*) --wait$", readme, re.MULTILINE)
     words = (CHART if word.startswith("oci://") else word for word in shlex.split(command))
     texts = [helm("template", *words, "--no-hooks")]
