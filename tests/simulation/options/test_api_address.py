@@ -4,6 +4,7 @@ import anyio
 import pytest
 
 from chaos.lab.apiserver.faults import Faults
+from speaker.apicheck import INTERVAL_S
 from tests.chart.helm import NAMESPACE
 from tests.simulation.options.cluster import API_PORT, NODES, VIP
 
@@ -110,3 +111,12 @@ async def test_the_address_leaves_a_node_whose_server_is_not_ready(cluster):
     assert (await speakers[sick].status())["api_server"]["yields"]
     (shown,) = (await speakers[healthy].status())["vips"]
     assert shown["excluded"][sick] == "apiServerNotReady"
+
+
+async def test_a_starting_speaker_checks_its_server_at_once(cluster):
+    cluster.api.sick = set(cluster.addresses.values())
+    cluster.start("controller", FLAG)
+    await cluster.until(lambda: cluster.address_of("api") == VIP and listed_nodes(cluster))
+    speakers = await cluster.start_speakers(FLAG, nodes=NODES[:1])
+    await cluster.until(cluster.owners)
+    assert await cluster.within(2 * INTERVAL_S, lambda: speakers["n1"].logged("apiServerNotReady"))

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from cluster.objects import EndpointPort, ServicePort
-from speaker.apiyield import ApiYield
+from speaker.apiyield import UNCHECKED_AFTER_S, ApiYield
 from speaker.decide.changes import OwnerChange
 from speaker.decide.views import MAINTENANCE_LABEL
 from speaker.journal.causes import Causes
@@ -25,6 +25,7 @@ OTHER = ip_address("198.18.1.204")
 SERVICE = "default/s0"
 SERVERS = {f"n{number}": f"198.18.0.{number}" for number in (1, 2, 3)}
 UNREADY = replace(RUNNING, api_unready=True)
+UNCHECKED = replace(RUNNING, api_unchecked=True)
 YIELDING = replace(UNREADY, lost=(ip_network(ADDRESS),), api_yielded=(ip_network(ADDRESS),))
 STEP_S = 0.5
 
@@ -113,6 +114,47 @@ def test_a_server_that_cannot_be_checked_or_fails_single_checks_keeps_the_addres
     for _ in range(10):
         assert server.run_and_read_owner("notReady", 1) == "n1"
         assert server.run_and_read_owner("ready", 1) == "n1"
+
+
+def test_a_server_that_is_not_ready_yields_to_one_that_cannot_be_checked():
+    assert Server().run_and_read_owner("notReady", 10, n2=UNCHECKED, n3=UNCHECKED) == "n2"
+
+
+@pytest.mark.parametrize("third", [RUNNING, UNREADY, UNCHECKED])
+def test_a_ready_server_does_not_wait_while_the_owners_cannot_be_checked(third):
+    server = Server()
+    assert server.run_and_read_owner("notReady", 10, n2=UNCHECKED, n3=third) == "n2"
+    assert server.run_and_read_owner("ready", CONFIRM_S) == "n1"
+    assert server.run_and_read_owner("ready", 100) == "n1"
+
+
+def test_a_server_that_returns_unchecked_takes_the_address_from_no_ready_one():
+    server = Server()
+    assert server.run_and_read_owner("notReady", 10) == "n2"
+    assert server.run_and_read_owner("unchecked", 100) == "n2"
+    assert server.ring.advertised_meta.api_unchecked
+    assert not server.ring.advertised_meta.api_unready
+    assert server.run_and_read_owner("unchecked", CONFIRM_S, n2=UNREADY, n3=UNREADY) == "n1"
+
+
+def test_servers_that_all_cannot_be_checked_take_the_address_back_after_the_usual_wait():
+    server = Server()
+    assert server.run_and_read_owner("notReady", 10, n2=UNCHECKED, n3=UNCHECKED) == "n2"
+    assert server.run_and_read_owner("unchecked", UNCHECKED_AFTER_S + HOLD_S - 1) == "n2"
+    assert server.run_and_read_owner("unchecked", 1) == "n1"
+
+
+def test_only_a_refusal_that_lasts_is_reported():
+    server = Server()
+    server.run_and_read_owner("notReady", 1)
+    server.run_and_read_owner("unchecked", UNCHECKED_AFTER_S - STEP_S)
+    assert server.state.api_server.state == "notReady"
+    server.run_and_read_owner("ready", 1)
+    server.run_and_read_owner("unchecked", UNCHECKED_AFTER_S - STEP_S)
+    assert "apiServerUnchecked" not in [line.event for line in server.lines]
+    server.run_and_read_owner("unchecked", 10)
+    assert [line.event for line in server.lines].count("apiServerUnchecked") == 1
+    assert server.state.api_server.state == "unchecked"
 
 
 def test_a_server_that_keeps_failing_waits_longer_each_time():
