@@ -48,9 +48,12 @@ def test_service_lb_gets_a_warning_and_stops_nothing(plane):
     assert warnings() == []
     system = Kubectl(plane.kubeconfig, plane.directory, "kube-system")
     system("create", "-f", "-", stdin=SERVICE_LB)
+    of_rke2 = SERVICE_LB.replace("k3s", "rke2").replace("web", "shop")
+    system("create", "-f", "-", stdin=of_rke2)
     (warning,) = warnings()
     assert "svclb-web" in warning
-    system("delete", "daemonset", "svclb-web")
+    assert "svclb-shop" in warning
+    system("delete", "daemonset", "svclb-web", "svclb-shop")
 
 
 def test_every_missing_right_is_named(plane, kubectl, apply, refused):

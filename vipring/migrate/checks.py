@@ -26,8 +26,8 @@ _HOPELESS: Final = frozenset(
 )
 _OF_RESOURCE: Final = re.compile(rf"{WHERE}: ({'|'.join(kind.name for kind in CONFIGURING)}) ")
 _WRITTEN_BY_METALLB: Final = "metallb.universe.tf/ip-allocated-from-pool"
-OF_SERVICE_LB: Final = "svccontroller.k3s.cattle.io/svcname"
-"""The label of the DaemonSet that k3s's ServiceLB creates for each Service. The chart's NOTES.txt looks for it too."""
+OF_SERVICE_LB: Final = ("svccontroller.k3s.cattle.io/svcname", "svccontroller.rke2.cattle.io/svcname")
+"""The label of ServiceLB's DaemonSet for a Service, on k3s and on RKE2. The chart's NOTES.txt looks for them too."""
 
 
 def of_saved(cluster: Store, metallb: MetalLB) -> Iterator[str]:
@@ -118,12 +118,12 @@ def remarks(planned: PlanResult) -> list[str]:
 
 
 def service_lb(daemon_sets: Collection[Tree]) -> list[str]:
-    """Return a warning if ServiceLB runs. `daemon_sets` are those with the label OF_SERVICE_LB."""
+    """Return a warning if ServiceLB runs. `daemon_sets` are those with a label of OF_SERVICE_LB."""
     if not daemon_sets:
         return []
     names = few(sorted(daemon_set["metadata"]["name"] for daemon_set in daemon_sets))
     return [
-        f"k3s's ServiceLB runs ({names}). It overwrites a Service's status at each change of its endpoints, "
+        f"ServiceLB runs ({names}). It overwrites a Service's status at each change of its endpoints, "
         "so requests can fail during rollouts: turn it off, as docs/reference/k3s.md says"
     ]
 
