@@ -12,7 +12,7 @@ from bench.apiaddress.results import VIPRING
 from bench.apiaddress.trial import ADDRESS, OWNER, SERVERS, SUCCESSOR, WITHIN_S, WORKER, Trial, pages_objects
 from chaos import install
 from chaos.lab.apiserver.store import SERVICE_NETWORK
-from chaos.lab.plan import API_PORT
+from chaos.lab.plan import API_PORT, CLIENT
 
 _SERVER: Final = "kube-apiserver"
 _WATCH_S: Final = 20.0
@@ -134,6 +134,8 @@ async def cold(trial: Trial) -> None:
         await lab.power_off(node)
     await lab.power_on(WORKER)
     await anyio.sleep(5)
+    # A real power failure outlasts the client's ARP entries. With them, it would need no announcement of the address.
+    await trial.run(CLIENT.name, "ip", "neighbour", "flush", "all")
     async with trial.measure("All nodes boot, the worker first"):
         for node in SERVERS:
             await lab.power_on(node)
