@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 API_CLASS: Final = "vipring.io/api-server"
-"""The class that the chart's `apiServer.ownClass` gives to the Service of the API servers' address.
+"""The class that the chart gives to the Service of the API servers' address.
 
 It keeps other load balancers away from that Service. k3s's ServiceLB would take its port on every node.
 """

@@ -1,15 +1,17 @@
 """Follows the manual's steps for the API servers' address beside ServiceLB, and checks that nobody is locked out.
 
-It checks what `doctor` and the chart say beforehand, that the Service's class keeps ServiceLB away, and the way back
-in after a lockout. The API server, kubeadm, Helm, vipring's controller and the CNI plugin portmap are real, and
-ServiceLB is a stand-in. No kubelet runs.
+It checks what `doctor` and the chart say beforehand, that the one value keeps ServiceLB away by each way of setting it,
+and the way back in after a lockout. The API server, kubeadm, Helm, vipring's controller and the CNI plugin portmap
+are real, and ServiceLB is a stand-in. No kubelet runs.
 
-It needs root, iptables and containernetworking-plugins, and runs in namespaces of its own for about two minutes.
+It needs root, the git history, iptables and containernetworking-plugins, and runs in namespaces of its own.
 Go builds kubeadm if the machine has none. Exits with 1 if a check fails.
 """
 
 import argparse
+import contextlib
 import sys
+from collections.abc import Callable
 from typing import Final
 
 import yaml
@@ -19,15 +21,17 @@ from bench.apiaddress.server import LOOPBACK, NODE, TRIES, Server, provide_kubea
 from bench.apiaddress.trial import ADDRESS, pages_objects
 from bench.facts import ROOT
 from bench.website import FAILURES
+from chaos import released
+from chaos.errors import ChaosError
 from chaos.helm import RELEASE
 from chaos.lab.kubernetes.programs import program, tool
 from chaos.lab.plan import API_PORT
 
 _CHART: Final = str(ROOT / "manifests" / "chart")
 _SERVICE: Final = "service/vipring-api"
-_UPGRADE: Final = ("upgrade", RELEASE, _CHART, "--reuse-values")
-_WITHOUT_CLASS: Final = (*_UPGRADE, f"--set=apiServer.address={ADDRESS}", "--set=apiServer.ownClass=false")
-_WITH_CLASS: Final = (*_UPGRADE, f"--set=apiServer.address={ADDRESS}", "--set=apiServer.ownClass=true")
+_VALUE: Final = f"--set=apiServer.address={ADDRESS}"
+_UPGRADE: Final = ("upgrade", RELEASE, _CHART)
+_SET_ADDRESS: Final = (*_UPGRADE, "--reuse-values", _VALUE)
 _EXEMPTION: Final = ("OUTPUT", "-d", LOOPBACK, "-p", "tcp", "--dport", str(API_PORT), "-j", "ACCEPT")
 _OPEN: Final = (TRIES, TRIES, TRIES)
 _WITHIN_S: Final = 1200.0
@@ -71,7 +75,7 @@ class Checks:
 
 def check_beforehand(server: Server, checks: Checks) -> None:
     """Install vipring without the address, beside ServiceLB. `doctor` and the chart must name each danger."""
-    dangers = {"ApiAddressWithoutClass", "ApiAddressInIpvsMode", "ApiAddressNeededToStart"}
+    dangers = {"OtherLoadBalancer", "ApiAddressInIpvsMode", "ApiAddressNeededToStart"}
     server.turn_service_lb_on()
     server.add_host_name("api.example.test", ADDRESS)
     server.configure_kubeadm("api.example.test", ADDRESS)
@@ -90,36 +94,70 @@ def check_beforehand(server: Server, checks: Checks) -> None:
     checks.expect("doctor, with an unknown name", "not checked" if named else "no such finding", holds=named)
 
     server.configure_kubeadm(ADDRESS, ADDRESS)
-    checks.expect_refusal("The address is kubeadm's endpoint", "controlPlaneEndpoint", *_WITH_CLASS)
+    checks.expect_refusal("The address is kubeadm's endpoint", "controlPlaneEndpoint", *_SET_ADDRESS)
     server.configure_kubeadm(NODE, ADDRESS)
-    checks.expect_refusal("No class, beside ServiceLB", "apiServer.ownClass=true", *_WITHOUT_CLASS)
+    server.turn_service_lb_off()
 
 
-def set_address(server: Server, *arguments: str) -> None:
-    """Run Helm, let ServiceLB see the result, and wait until the Service has the address."""
-    server.helm(*arguments)
+def await_address(server: Server) -> None:
+    """Wait until the Service has the address, and let ServiceLB see it."""
     server.kubectl("wait", f"--for=jsonpath={{.status.loadBalancer.ingress[0].ip}}={ADDRESS}", _SERVICE)
     server.reconcile_service_lb()
 
 
-def check_class(server: Server, checks: Checks) -> None:
-    """The manual's command must leave the port open, whenever ServiceLB is turned on."""
-    set_address(server, *_WITH_CLASS)
-    checks.expect_answers("With the class, ServiceLB on before", _OPEN)
+def use_last_release(server: Server, *values: str) -> None:
+    """Switch to the chart of the last release, with only these values."""
+    chart = released.sources(released.LATEST) / "manifests" / "chart"
+    server.helm("upgrade", RELEASE, str(chart), "--reset-values", *values)
 
+
+def apply_rendered_service(server: Server, *values: str) -> None:
+    """Apply the address's Service from `helm template`, which cannot look at the cluster."""
+    only = "--show-only=templates/apiaddress.yaml"
+    text = server.helm_output("template", RELEASE, _CHART, only, _VALUE, *values)
+    server.kubectl("apply", "--filename=-", given=text)
+
+
+def check_one_value(server: Server, checks: Checks, distribution: str) -> None:
+    """The address's value alone must leave the port open beside a running ServiceLB, however it is set."""
+
+    def upgrade_last_release() -> None:
+        use_last_release(server)
+        server.helm(*_SET_ADDRESS)
+
+    ways: dict[str, Callable[[], object]] = {
+        "`helm template`": lambda: apply_rendered_service(server),
+        "Helm": lambda: server.helm(*_UPGRADE, _VALUE),
+        "--reuse-values from the last release": upgrade_last_release,
+    }
+    server.turn_service_lb_on(distribution)
+    for way, set_value in ways.items():
+        set_value()
+        await_address(server)
+        checks.expect_answers(f"The value alone by {way}, on {distribution}", _OPEN)
+        server.kubectl("delete", _SERVICE)
+    notes = server.helm_output("get", "notes", RELEASE)
+    warns = "ServiceLB runs" in notes
+    checks.expect(f"Helm's notes on {distribution}", "a warning" if warns else "no warning", holds=warns)
     server.turn_service_lb_off()
-    server.helm(*_UPGRADE, "--set=apiServer.address=")
-    set_address(server, *_WITH_CLASS)
-    server.turn_service_lb_on()
-    checks.expect_answers("With the class, ServiceLB on later", _OPEN)
 
 
-def check_removal_of_class(server: Server, checks: Checks) -> None:
-    """Replace the Service by one without a class, which cannot get its class back."""
-    server.turn_service_lb_off()
-    server.kubectl("delete", _SERVICE)
-    set_address(server, *_WITHOUT_CLASS)
-    checks.expect_refusal("A class for the existing Service", "loadBalancerClass", *_WITH_CLASS)
+def check_service_without_class(server: Server, checks: Checks) -> None:
+    """The last release's Service has no class. No upgrade may delete or replace it."""
+    use_last_release(server, _VALUE)
+    await_address(server)
+    identity = ("get", _SERVICE, "--output=jsonpath={.metadata.uid} {.spec.loadBalancerClass}")
+    before = server.kubectl(*identity)
+
+    server.helm(*_UPGRADE, _VALUE)
+    forgetful = (*_UPGRADE, "--set=speaker.logLevel=debug")
+    checks.expect_refusal("An upgrade without the values", "would delete", *forgetful)
+    with contextlib.suppress(ChaosError):
+        # Kubernetes refuses the class, which is the default here.
+        apply_rendered_service(server)
+    apply_rendered_service(server, "--set=apiServer.ownClass=false")
+    stays = server.kubectl(*identity) == before
+    checks.expect("The Service without a class", "it stays" if stays else "it has changed", holds=stays)
 
 
 def check_way_back_in(server: Server, checks: Checks) -> None:
@@ -135,7 +173,8 @@ def check_way_back_in(server: Server, checks: Checks) -> None:
     run("iptables", "-t", "nat", "-D", *_EXEMPTION)
     checks.expect_answers("The Service is deleted", _OPEN)
 
-    set_address(server, *_WITH_CLASS)
+    server.helm(*_SET_ADDRESS)
+    await_address(server)
     checks.expect_answers("The Service is replaced by one with the class", _OPEN)
 
 
@@ -145,8 +184,9 @@ def play() -> list[str]:
         checks = Checks(server)
         check_beforehand(server, checks)
         with server.running_controller():
-            check_class(server, checks)
-            check_removal_of_class(server, checks)
+            for distribution in ("k3s", "rke2"):
+                check_one_value(server, checks, distribution)
+            check_service_without_class(server, checks)
             check_way_back_in(server, checks)
     return checks.failed
 
@@ -156,6 +196,7 @@ def provide_programs() -> None:
     for name in ("etcd", "kube-apiserver", "kube-controller-manager"):
         program(name)
     provide_kubeadm()
+    released.sources(released.LATEST)
     tool("helm4")
     tool("kubectl")
 

@@ -1,4 +1,4 @@
-"""One real API server on port 6443, with kubeadm's ConfigMaps and a stand-in for the ServiceLB of k3s.
+"""One real API server on port 6443, with kubeadm's ConfigMaps and a stand-in for the ServiceLB of k3s or RKE2.
 
 Use it only inside the namespaces that `bench.yard.enter` makes. All functions raise ChaosError or LabError.
 """
@@ -97,6 +97,10 @@ class Server:
         done = run(*command, variables=self._variables, allowed=(0, 1) if may_fail else (0,))
         return done.stderr if done.returncode else ""
 
+    def helm_output(self, *arguments: str) -> str:
+        """Run a command of Helm 4 that changes nothing, and return its output."""
+        return run(tool("helm4"), f"--namespace={NAMESPACE}", *arguments, variables=self._variables).stdout
+
     def findings(self, *flags: str) -> list[dict[str, Any]]:
         """What `vipring doctor` finds."""
         doctor = (sys.executable, "-m", "vipring", "doctor", "--json", *flags)
@@ -151,9 +155,13 @@ class Server:
             if tree and tree["kind"] == "ConfigMap":
                 self.kubectl("apply", "--filename=-", given=yaml.safe_dump(tree), namespace="kube-system")
 
-    def turn_service_lb_on(self) -> None:
-        """Create ServiceLB's DaemonSet for another Service, and let it claim what it finds."""
-        self.kubectl("create", "--filename=-", given=_SERVICE_LB, namespace="kube-system")
+    def turn_service_lb_on(self, distribution: str = "k3s") -> None:
+        """Create ServiceLB's DaemonSet for another Service, and let it claim what it finds.
+
+        ServiceLB writes the `distribution`, k3s or rke2, into its label.
+        """
+        daemon_set = _SERVICE_LB.replace("k3s", distribution)
+        self.kubectl("create", "--filename=-", given=daemon_set, namespace="kube-system")
         scheduled = (
             "--subresource=status",
             "--type=merge",

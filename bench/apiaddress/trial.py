@@ -8,7 +8,7 @@ import json
 import os
 import sys
 import time
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from pathlib import Path
 from typing import Any, Final
 
@@ -152,7 +152,7 @@ async def _is_whole(api: ApiClient) -> bool:
     )
 
 
-async def _install(lab: Lab, commit: str | None) -> None:
+async def _install(lab: Lab, commit: str | None, values: Sequence[str]) -> None:
     """Follow the manual's page, with the labels that kubeadm gives its servers. The worker then uses the address."""
     labels = {CONTROL_PLANE: "", "node.kubernetes.io/exclude-from-external-load-balancers": ""}
     await lab.apply(
@@ -161,18 +161,23 @@ async def _install(lab: Lab, commit: str | None) -> None:
     await lab.apply(install.manifest("namespace.yaml"))
     await lab.apply(install.manifest("crds.yaml"))
     await lab.apply(pages_objects())
-    await Helm(lab, "helm3").upgrade("--install", "--take-ownership", *VALUES, commit=commit)
+    await Helm(lab, "helm3").upgrade("--install", "--take-ownership", *VALUES, *values, commit=commit)
     await until("vipring's Pods and the slice", lambda: _is_whole(lab.api), WITHIN_S)
     await lab.use_api_server(WORKER, ADDRESS)
 
 
 @contextlib.asynccontextmanager
 async def running_trial(
-    image: Path, results: list[Result], logs: Path | None, commit: str | None = None
+    image: Path,
+    results: list[Result],
+    logs: Path | None,
+    commit: str | None = None,
+    values: Sequence[str] = (),
 ) -> AsyncIterator[Trial]:
     """Start the lab, vipring and the clients. `logs` gets the lab's logs at the end.
 
     With `commit`, that release is installed, and `image` waits on the nodes for an upgrade.
+    `values` are further arguments of Helm's installation.
     """
     archives = {install.image_name(): image}
     if commit is not None:
@@ -180,7 +185,7 @@ async def running_trial(
         archives[f"{repository}:v{released.VERSIONS[commit]}"] = await build_image(commit)
     async with Lab(len(SERVERS) + 1, settings=_SETTINGS, archives=archives) as lab:
         try:
-            await _install(lab, commit)
+            await _install(lab, commit, values)
             token = yaml.safe_load(lab.kubeconfig.read_text(encoding="utf-8"))["users"][0]["user"]["token"]
             # Reading an object needs etcd, which /version and /livez do not.
             path = "/api/v1/namespaces/default"

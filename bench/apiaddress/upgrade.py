@@ -1,12 +1,16 @@
 """Upgrades the last release through the API servers' address, goes back, and prints what clients lose.
 
-It then gives the address's Service its own class, and takes that away again, both as the manual says.
+That release's Service has no class, unless you pass --own-class. A Service without one is then replaced by one
+with the class, and the other way round, both as the manual says.
 The lab is that of `python -m bench.apiaddress`. It takes about three minutes.
 Exits with 1 if an upgrade loses a request.
 """
 
 import argparse
+import contextlib
 import sys
+from collections.abc import Awaitable, Callable
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -18,6 +22,7 @@ from bench.facts import ROOT
 from bench.website import FAILURES
 from chaos import install, released
 from chaos.helm import RELEASE, build_image
+from chaos.lab.errors import LabError
 from chaos.lab.kubernetes.programs import tool
 from chaos.lab.plan import API_PORT, CLIENT
 from vipring.daemon.exceptions import leaves
@@ -56,25 +61,36 @@ class Operator:
             await self.kubectl("rollout", "status", workload, f"--timeout={WITHIN_S:.0f}s")
 
 
-async def there_and_back(trial: Trial) -> None:
+async def there_and_back(trial: Trial, *, own_class: bool) -> None:
     """Upgrade by Helm, roll back, and upgrade by kubectl. All commands use the address."""
     operator = Operator(trial, ADDRESS)
 
-    async def apply() -> None:
-        text = await operator.helm("template", RELEASE, _CHART, "--kube-version=1.34.0", *VALUES)
+    async def apply(*values: str) -> None:
+        text = await operator.helm("template", RELEASE, _CHART, "--kube-version=1.34.0", *VALUES, *values)
         await operator.kubectl("apply", "--filename=-", given=text)
 
-    steps = {
+    async def apply_without_upgrade_step() -> None:
+        # Kubernetes refuses the Service's new class, and kubectl applies all other objects.
+        with contextlib.suppress(LabError):
+            await apply()
+
+    steps: dict[str, Callable[[], Awaitable[object]]] = {
         "Helm upgrades": lambda: operator.helm("upgrade", RELEASE, _CHART, "--reuse-values"),
         "Helm rolls back": lambda: operator.helm("rollback", RELEASE),
-        "`helm template` and `kubectl apply` upgrade": apply,
     }
+    if own_class:
+        steps["`helm template` and `kubectl apply` upgrade"] = apply
+    else:
+        steps["`helm template` upgrades, and ownClass=false is forgotten"] = apply_without_upgrade_step
+        steps["The same with ownClass=false"] = lambda: apply("--set=apiServer.ownClass=false")
     for event, step in steps.items():
         async with trial.measure(event) as result:
             await step()
             await operator.rolled_out()
             await trial.settle()
         result.expect(not result.outages[VIPRING].lost, "requests were lost")
+        image = await operator.kubectl("get", _WORKLOADS[0], "-o=jsonpath={..containers[0].image}")
+        result.note = f"the speakers run {image.rpartition(':')[2]}"
 
 
 async def change_class(trial: Trial) -> None:
@@ -84,13 +100,7 @@ async def change_class(trial: Trial) -> None:
     """
     operator = Operator(trial, trial.lab.node_address(SERVERS[-1]))
     steps = {
-        "The Service gets its class": (
-            "upgrade",
-            RELEASE,
-            _CHART,
-            "--reuse-values",
-            "--set=apiServer.ownClass=true",
-        ),
+        "The Service gets its class": ("upgrade", RELEASE, _CHART, "--reuse-values"),
         "Helm rolls back from the class": ("rollback", RELEASE, "1"),
     }
     for event, step in steps.items():
@@ -105,12 +115,14 @@ async def change_class(trial: Trial) -> None:
         result.note = f"class: {name or 'none'}; doctor finds: {findings or 'nothing'}"
 
 
-async def play(logs: Path | None, results: list[Result]) -> None:
+async def play(logs: Path | None, results: list[Result], *, own_class: bool) -> None:
     """Play all steps in one lab, and add their rows to `results`."""
-    async with running_trial(await build_image(), results, logs, released.LATEST) as trial:
+    values = ["--set=apiServer.ownClass=true"] if own_class else []
+    async with running_trial(await build_image(), results, logs, released.LATEST, values) as trial:
         await trial.settle()
-        await there_and_back(trial)
-        await change_class(trial)
+        await there_and_back(trial, own_class=own_class)
+        if not own_class:
+            await change_class(trial)
 
 
 def parse(argv: list[str] | None = None) -> argparse.Namespace:
@@ -121,6 +133,7 @@ def parse(argv: list[str] | None = None) -> argparse.Namespace:
         formatter_class=argparse.RawDescriptionHelpFormatter,
     )
     parser.add_argument("--logs", type=Path, metavar="DIR", help="keep the lab's logs in DIR")
+    parser.add_argument("--own-class", action="store_true", help="install the last release with the class")
     return parser.parse_args(argv)
 
 
@@ -131,7 +144,7 @@ def main(argv: list[str] | None = None) -> int:
     results: list[Result] = []
     status = 0
     try:
-        anyio.run(play, args.logs, results)
+        anyio.run(partial(play, args.logs, results, own_class=args.own_class))
     except* FAILURES as group:
         print(f"failed: {leaves(group)[0]}", file=sys.stderr)
         status = 1

@@ -39,13 +39,13 @@ def test_the_service_has_the_family_the_class_and_the_ports(each_helm):
     assert [each["port"] for each in spec["ports"]] == [443, 9345]
 
 
-def test_only_its_value_gives_the_service_a_class_and_the_users_class_wins(each_helm):
-    own = {"apiServer": ON["apiServer"] | {"ownClass": True}}
-    plain, classed, users = map(each_helm.render, (ON, own, own | {"loadBalancerClass": "a.b/c"}))
+def test_without_a_cluster_the_class_is_the_default_and_the_users_class_wins(each_helm):
+    off = {"apiServer": ON["apiServer"] | {"ownClass": False}}
+    plain, classed, users = map(each_helm.render, (off, ON, ON | {"loadBalancerClass": "a.b/c"}))
     assert users["Service/metallb-api"]["spec"]["loadBalancerClass"] == "a.b/c"
     assert classed["Service/metallb-api"]["spec"]["loadBalancerClass"] == API_CLASS
     del classed["Service/metallb-api"]["spec"]["loadBalancerClass"]
-    # Nothing else differs, so replacing the Service restarts no Pod.
+    # Nothing else differs, so the same Pods serve a live Service whose class Kubernetes has refused to change.
     assert classed == plain
 
 

@@ -53,21 +53,47 @@ class Release:
         return self.kubectl.json(self.service)["spec"].get("loadBalancerClass")
 
 
-@pytest.mark.parametrize("version", VERSIONS)
-def test_beside_service_lb_only_a_service_with_a_class_is_created(plane, system, version):
+@pytest.mark.parametrize(("version", "program"), [("helm3", "k3s"), ("helm4", "rke2")])
+def test_a_new_service_gets_the_class_and_a_live_one_keeps_its_own(plane, system, version, program):
     release = Release(plane, version, f"servicelb-{version}")
-    release.upgrade()
-    system("create", "-f", "-", stdin=SERVICE_LB)
-    release.upgrade()
-    release.helm("rollback", "vipring", "--no-hooks")
-    assert release.service_class() is None
-
-    release.kubectl("delete", release.service)
-    assert "apiServer.ownClass=true" in release.upgrade(fails=True)
-    assert not release.kubectl("get", release.service, "--ignore-not-found")
-    release.upgrade(OWN_CLASS)
+    system("create", "-f", "-", stdin=SERVICE_LB.replace("k3s", program))
+    assert "ServiceLB runs" in release.upgrade("--set=apiServer.ownClass=false")
     assert release.service_class() == API_CLASS
     system("delete", "daemonset/svclb-web")
+    release.upgrade()
+    assert release.service_class() == API_CLASS
+
+    classless = release.kubectl.json(release.service)
+    del classless["spec"]["loadBalancerClass"]
+    release.kubectl("replace", "--force", "-f", "-", stdin=json.dumps(classless))
+    release.upgrade(OWN_CLASS)
+    assert release.service_class() is None
+
+
+@pytest.mark.usefixtures("system")
+def test_an_upgrade_that_would_take_the_address_away_is_refused(plane):
+    """test_controller_update.py has the refusal under Helm 4, with a server's own address."""
+    release = Release(plane, "helm3", "lost")
+    release.upgrade(address="198.18.1.99")
+    release.upgrade()
+    status = json.dumps({"status": {"loadBalancer": {"ingress": [{"ip": ADDRESS}]}}})
+    release.kubectl("patch", release.service, "--subresource=status", "--type=merge", f"--patch={status}")
+    before = release.kubectl.json(release.service)
+
+    forgetful = ("upgrade", "vipring", CHART, "--no-hooks", "--set=crds.enabled=false")
+    refusals = [
+        ("delete", release.helm(*forgetful, fails=True)),
+        ("delete", release.helm(*forgetful, f"--set=apiServer.address={ADDRESS}", fails=True)),
+        ("replace", release.upgrade(address="198.18.1.2", fails=True)),
+        ("stop serving", release.upgrade("--set=loadBalancerClass=a.b/c", fails=True)),
+    ]
+    for harm, refusal in refusals:
+        assert f"would {harm} the API servers' address {ADDRESS}," in refusal
+        assert "delete service lost-api -n lost" in refusal
+    assert release.kubectl.json(release.service) == before
+
+    release.kubectl("delete", release.service)
+    release.upgrade(address="")
 
 
 @pytest.mark.parametrize("version", VERSIONS)
@@ -95,5 +121,5 @@ def test_kubeadms_endpoint_is_refused_unless_the_release_has_it_already(plane, s
     kubeadm(f"{ADDRESS}:6443")
     release.upgrade()
     release.kubectl("delete", release.service)
-    release.upgrade(OWN_CLASS)
+    release.upgrade()
     system("delete", "configmap/kubeadm-config")

@@ -346,6 +346,9 @@ def test_the_api_servers_address_outlasts_updates_and_gives_a_right_to_one_slice
         body = {"metadata": {"name": "other"}, "addressType": "IPv4"}
         assert http.post(path, json=body, headers={"Impersonate-User": account}).status_code == 403
 
+    refusal = here.helm("upgrade", *plain, "--reset-values", fails=True)
+    assert f"kubectl --server=https://198.18.0.2:16443 delete service {name}-api -n {name}" in refusal
+    kubectl("delete", f"service/{name}-api")
     here.helm("upgrade", *plain, "--reset-values")
     lists()
     assert not kubectl("get", "services", "-o=name")

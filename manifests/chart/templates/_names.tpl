@@ -20,10 +20,23 @@
 {{- include "vipring.fullname" . | trunc 59 | trimSuffix "-" }}-api
 {{- end -}}
 
-{{/* That Service's loadBalancerClass, if any. It is immutable, so only values decide it. cluster/classes.py has the same name. */}}
+{{/*
+That Service's loadBalancerClass, if any. cluster/classes.py has the same name.
+The field is immutable, so a live Service keeps its own. ownClass counts only where `lookup` does not work,
+because --reuse-values carries the former default of false over. A lookup of a list is empty only there.
+*/}}
 {{- define "vipring.apiClass" -}}
 {{- $v := include "vipring.values" . | fromJson -}}
-{{- $v.loadBalancerClass | default ($v.apiServer.ownClass | ternary "vipring.io/api-server" "") -}}
+{{- $live := lookup "v1" "Service" .Release.Namespace (include "vipring.apiService" .) -}}
+{{- if $v.loadBalancerClass -}}
+  {{- $v.loadBalancerClass -}}
+{{- else if $live -}}
+  {{- $live.spec.loadBalancerClass | default "" -}}
+{{- else if $v.apiServer.ownClass -}}
+  vipring.io/api-server
+{{- else if lookup "v1" "Service" .Release.Namespace "" -}}
+  vipring.io/api-server
+{{- end -}}
 {{- end -}}
 
 {{- define "vipring.image" -}}
@@ -57,7 +70,7 @@ app.kubernetes.io/name={{ include "vipring.name" . }},app.kubernetes.io/componen
 {{- end -}}
 
 {{/*
-"true" if k3s's ServiceLB runs, which has a DaemonSet for each Service. Empty where `lookup` does not work.
+"true" if the ServiceLB of k3s or RKE2 runs, which has a DaemonSet for each Service. Empty where `lookup` does not work.
 A forbidden lookup would fail the release. So it looks only on k3s and RKE2, and only if Helm also creates the roles.
 */}}
 {{- define "vipring.serviceLB" -}}
@@ -65,7 +78,8 @@ A forbidden lookup would fail the release. So it looks only on k3s and RKE2, and
 {{- $found := false -}}
 {{- if and $v.rbac.create (.Capabilities.APIVersions.Has "k3s.cattle.io/v1") -}}
   {{- range (lookup "apps/v1" "DaemonSet" "kube-system" "").items -}}
-    {{- $found = or $found (hasKey (.metadata.labels | default dict) "svccontroller.k3s.cattle.io/svcname") -}}
+    {{- $labels := .metadata.labels | default dict -}}
+    {{- $found = or $found (hasKey $labels "svccontroller.k3s.cattle.io/svcname") (hasKey $labels "svccontroller.rke2.cattle.io/svcname") -}}
   {{- end -}}
 {{- end -}}
 {{- if $found }}true{{ end -}}
