@@ -3,6 +3,7 @@
 import pytest
 
 from controller.status import PoolStatus
+from controller.usage import FamilyUsage
 from speaker.status import ApiStatus, MemberStatus, ServiceDiagnosis, Unready
 from tests.edits import GONE, edited, plus
 from tests.unit.vipring.health.changes import (
@@ -252,6 +253,12 @@ def test_a_reporter_has_30_seconds_to_become_ready():
 )
 def test_a_pool_of_ten_addresses_or_more_is_almost_full_beyond_nine_tenths(capacity, used, expected):
     assert found(leader(pools=(PoolStatus("default", capacity, used, used),))) == expected
+
+
+def test_a_dual_stack_pool_is_almost_full_when_one_family_is():
+    families = {"IPv4": FamilyUsage(16, 16), "IPv6": FamilyUsage(1000, 16)}
+    pool = PoolStatus("default", 1016, 32, 16, families)
+    assert found(leader(pools=(pool,))) == note("PoolAlmostFull", "pool default")
 
 
 # Addresses and Services
