@@ -82,11 +82,11 @@ def test_the_policies_follow_release_namespace_and_account(each_helm):
     ids=["defaults", "all roles"],
 )
 def test_off_it_adds_no_object_and_no_right(helm, values):
-    # These are for the port of HTTPS. That release lacks them.
-    newer = [["tokenreviews"], ["subjectaccessreviews"]]
+    # These are for the port of HTTPS, and for a failed hook that deletes its own bindings. That release lacks them.
+    newer = [["tokenreviews"], ["subjectaccessreviews"], ["rolebindings"], ["clusterrolebindings"]]
 
     def summary(chart):
-        # The hook as Helm runs it. That for kubectl has another name, and may delete its own bindings.
+        # The hook as Helm runs it. That for kubectl has another name, and may patch its own Job.
         found = objects(helm("template", "metallb", chart, "--is-upgrade", values=values))
         return {
             name: [each.get("roleRef"), each.get("subjects"), each.get("spec", {}).get("replicas")]

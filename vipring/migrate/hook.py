@@ -54,8 +54,9 @@ class Chart(msgspec.Struct):
     """The parts of vipring's rendered chart that the Helm hook checks before Helm applies them.
 
     `daemon_set` is empty if the speakers are disabled. `deployments` has the controller and the reporter, if enabled.
-    `job` and `account` name the hook's own Job and service account, if `helm template` has rendered them with their
-    roles. `limits` has the namespace's LimitRanges and ResourceQuotas, or is None if Helm could not look them up.
+    `account` names the hook's service account, if the chart creates its roles, and `job` its Job, if `helm template`
+    has rendered those.
+    `limits` has the namespace's LimitRanges and ResourceQuotas, or is None if Helm could not look them up.
     """
 
     namespace: str

@@ -1,4 +1,6 @@
-"""Removes the Helm hook's Job and permissions after `kubectl apply`, which treats them as ordinary objects.
+"""Removes the Helm hook's permissions after a failure, and also its Job after `kubectl apply`.
+
+Helm before 3.19 leaves the permissions of a failed hook, and kubectl treats them as ordinary objects.
 
 See docs/decisions/050-helm-hook.md.
 """
@@ -21,7 +23,7 @@ from vipring.migrate.hook import Chart
 async def cleaning_up(client: ApiClient, chart: Chart, tell: Callable[[str], None]) -> AsyncIterator[None]:
     """After the block, delete the hook's role bindings, and on success its Job. Errors are reported to `tell`.
 
-    It does nothing under Helm or Argo CD, which wait for the Job and then delete the hook's objects themselves.
+    A success changes nothing under Helm or Argo CD, which wait for the Job and then delete the hook's objects.
     """
     succeeded = False
     try:
@@ -31,20 +33,28 @@ async def cleaning_up(client: ApiClient, chart: Chart, tell: Callable[[str], Non
         try:
             await _clean_up(client, chart, succeeded=succeeded)
         except ClusterError as error:
-            tell(f"the account {chart.account} may keep its rights (docs/reference/gitops.md): {error}")
+            tell(f"the account {chart.account} may keep its rights (docs/reference/helm.md): {error}")
 
 
 async def _clean_up(client: ApiClient, chart: Chart, *, succeeded: bool) -> None:
+    if not chart.job:
+        if chart.account and not succeeded:
+            await _delete_bindings(client, chart)
+        return
     path = f"/apis/batch/v1/namespaces/{chart.namespace}/jobs/{chart.job}"
     # The hook's Role allows access only to the most recently applied hook Job. If this process belongs to an older Job,
     # the read is denied and the cleanup is skipped, so the newer Job keeps its permissions.
-    job = await if_there(if_allowed(client.get(path, Tree))) if chart.job else None
-    if not job or not _from_kubectl(job):
+    job = await if_there(if_allowed(client.get(path, Tree)))
+    if not job or (succeeded and not _from_kubectl(job)):
         return
     if succeeded:
         # Have Kubernetes delete the finished Job, so that the next `kubectl apply` runs it anew. Otherwise that apply
         # would recreate the hook's role bindings, and nothing would remove them.
         await client.patch(path, {"spec": {"ttlSecondsAfterFinished": 0}}, msgspec.Raw)
+    await _delete_bindings(client, chart)
+
+
+async def _delete_bindings(client: ApiClient, chart: Chart) -> None:
     for binding in (
         Ref("ClusterRoleBinding", "", f"{chart.namespace}:{chart.account}"),
         Ref("RoleBinding", chart.namespace, chart.account),

@@ -54,15 +54,15 @@ def helm_hook(
         chart = msgspec.json.decode(os.environ.get(_CHART, ""), type=Chart)
     except msgspec.DecodeError as error:
         fail(f"{_CHART}: {error}; allowed: what the chart of this version sets", 2)
-    skips = skips_of(
-        skipped, skipped_peers, skipped_addresses, skipped_architectures, admission=skip_admission
-    )
     if refused := sandbox.refusal():
         fail(refused)
     way_out = "nothing was touched"
 
     async def prepare(client: ApiClient) -> None:
         nonlocal way_out
+        skips = skips_of(
+            skipped, skipped_peers, skipped_addresses, skipped_architectures, admission=skip_admission
+        )
         cluster = Cluster(client, chart.namespace, _TIMEOUT_S, tell)
         move = await cluster.plan_hook(chart, random_key(), skips)
         for line in findings(move):

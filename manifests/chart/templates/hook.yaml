@@ -1,6 +1,6 @@
 {{- /*
 The Job that checks and prepares the cluster before every installation and upgrade (docs/reference/helm.md).
-Its account and rights are hooks too, and go when it ends. A Job that has failed stays, with its log.
+Its account and rights are hooks too, and go when it ends. A Job that has failed stays, with its log, and deletes its own bindings.
 kubectl knows no hooks, so a Job that it has applied cleans up by itself (docs/decisions/050-helm-hook.md).
 It has no helm.sh/hook-output-log-policy, with which a failed hook crashes Flux's helm-controller (seen with 1.6.2).
 */}}
@@ -22,8 +22,8 @@ It has no helm.sh/hook-output-log-policy, with which a failed hook crashes Flux'
 {{- /* A Job cannot be changed. Under `helm template`, where `lookup` finds no list, another Pod therefore gives another Job. */}}
 {{- $rendered := and (not .Release.IsUpgrade) (not (lookup "v1" "ServiceAccount" .Release.Namespace "")) }}
 {{- $jobName := $name }}
-{{- if $rendered }}
 {{- if $v.rbac.create }}{{ $_ := set $chart "account" $name }}{{ end }}
+{{- if $rendered }}
 {{- $hash := include "vipring.hookPod" (list . $name $chart) | sha256sum | trunc 8 }}
 {{- $jobName = printf "%s-hook-%s" (trunc 49 $fullname | trimSuffix "-") $hash }}
 {{- if $v.rbac.create }}{{ $_ := set $chart "job" $jobName }}{{ end }}
@@ -47,17 +47,15 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ $kind }}
 metadata: {{- toYaml $own | nindent 2 }}
 rules:
-{{- if $rendered }}
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [{{ lower $kind }}bindings]    # to give up these rights
   resourceNames: [{{ quote $own.name }}]
   verbs: [delete]
-{{- if eq $kind "Role" }}
+{{- if and $rendered (eq $kind "Role") }}
 - apiGroups: [batch]
   resources: [jobs]    # to have it deleted when it ends
   resourceNames: [{{ quote $jobName }}]
   verbs: [get, patch]
-{{- end }}
 {{- end }}
 {{- if eq $kind "ClusterRole" }}
 - apiGroups: [""]

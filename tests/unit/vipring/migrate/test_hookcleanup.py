@@ -39,11 +39,13 @@ class Api:
         ("kubectl-client-side-apply", False, [CHART.job, *BINDINGS]),
         ("kubectl", True, BINDINGS),
         ("argocd-controller", False, []),
+        ("argocd-controller", True, BINDINGS),
+        (403, True, []),
         (403, False, []),
         (500, True, []),
     ],
 )
-def test_only_the_newest_job_from_kubectl_cleans_up(answer, refuses, written):
+def test_the_newest_job_cleans_up_after_kubectl_or_a_failure(answer, refuses, written):
     api = Api(answer)
     told = []
 
@@ -55,3 +57,20 @@ def test_only_the_newest_job_from_kubectl_cleans_up(answer, refuses, written):
     with pytest.raises(MigrateError) if refuses else nullcontext():
         anyio.run(run)
     assert (api.written, bool(told)) == (written, answer == 500)
+
+
+@pytest.mark.parametrize(
+    ("account", "refuses", "written"),
+    [(CHART.account, True, BINDINGS), (CHART.account, False, []), ("", True, [])],
+)
+def test_under_helm_only_a_failure_deletes_the_charts_own_bindings(account, refuses, written):
+    api = Api(403)
+
+    async def run():
+        async with cleaning_up(api, Chart("lb", "metallb", True, {}, account=account), pytest.fail):
+            if refuses:
+                raise MigrateError("refused")
+
+    with pytest.raises(MigrateError) if refuses else nullcontext():
+        anyio.run(run)
+    assert api.written == written
