@@ -192,7 +192,7 @@ def plan(
 
     Exit 1 when an object or the configuration is rejected, or a Service gets no address or loses one. If Nodes and
     endpoints are known, also exit 1 when no node announces an address. With --overlay or --delete, an unannounced
-    address is an error only if the change causes it.
+    address is an error only if the change causes it. Exit 2 if --live needs the speakers' answers, and gets none.
     """
     changes = _read(overlay)
     where, namespace = _cluster(kubeconfig, context, namespace) if live else (None, namespace)
@@ -217,12 +217,15 @@ def plan(
     if where and not objects.custom.resources:
         planned = partial(planned, has_crds=_ask(has_crds, where))
     found: list[Finding] = []
+    unasked: list[str] = []
     if where and installed(objects.pods.values()).namespace is not None:
         # Use the cluster's current BGP session states and health findings only for the cluster as it is, because
         # changed objects could make them obsolete.
         snapshot = cache(partial(collect, where, where.ask_s))
         unchanged = not files and changed is None
-        planned = partial(planned, observe=cache(partial(_observe, snapshot, where, sessions=unchanged)))
+        planned = partial(
+            planned, observe=cache(partial(_observe, snapshot, where, unasked, sessions=unchanged))
+        )
         if unchanged:
             found = about_configuration(snapshot())
             planned = partial(planned, lossy=snapshot().lossy_nodes())
@@ -242,6 +245,11 @@ def plan(
                 show_finding(console, finding, where.advice)
     if result.errors:
         raise typer.Exit(1)
+    if unasked:
+        fail(
+            shown(f"cannot tell whether every address is announced without the speakers: {unasked[0]}", 1000),
+            2,
+        )
 
 
 def _changed(
@@ -267,11 +275,17 @@ def _add_selected_pods(where: Where, present: Objects, changed: Objects | None) 
             objects.pods = pods | objects.pods
 
 
-def _observe(snapshot: Callable[[], Snapshot], where: Where, *, sessions: bool) -> Observed:
-    """Return the state that only the running speakers have: BGP sessions, subnets and interfaces."""
+def _observe(
+    snapshot: Callable[[], Snapshot], where: Where, unasked: list[str], *, sessions: bool
+) -> Observed:
+    """Return the state that only the running speakers have: BGP sessions, subnets and interfaces.
+
+    If vipring's speakers run but none answers, their errors are added to `unasked`.
+    """
     try:
         heard, unanswered = answers(snapshot(), where)
     except SourceError as error:
+        unasked += (speaker.silence for speaker in snapshot().speakers if speaker.silence)
         return Observed(
             remarks=(f"the speakers cannot be asked, so BGP sessions count as established: {error}",)
         )

@@ -190,6 +190,20 @@ def test_live_counts_the_sessions_that_are_established(tmp_path, monkeypatch, do
 
 
 @pytest.mark.system
+@pytest.mark.parametrize(("routed", "code"), [(True, 2), (False, 0)])
+def test_live_does_not_pass_without_the_speakers_if_it_needs_them(tmp_path, monkeypatch, routed, code):
+    objects = [*CLUSTER, pod("speaker", "n1"), pool(), *([bgp(), peer()] if routed else [l2()])]
+
+    async def document(*_):
+        return "cluster", yaml.safe_dump_all(objects)
+
+    monkeypatch.setattr("vipring.plan.command.cluster_document", document)
+    with fake_api(tmp_path, FakePod("n1", 403)) as api:
+        said = CliRunner().invoke(app, ["plan", "--live", "--kubeconfig", api.kubeconfig])
+    assert (said.exit_code, "403" in said.stderr) == (code, routed)
+
+
+@pytest.mark.system
 @pytest.mark.parametrize(
     ("answer", "words"),
     [({"items": []}, "There is no IPAddressPool in"), (404, "no IPAddressPool and no ConfigMap")],
