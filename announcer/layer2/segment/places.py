@@ -20,6 +20,8 @@ class Places:
         self._addresses: dict[bytes, bytes] = {}
         self._plain: dict[bytes, bytes] = {}
         """The MAC of each non-vipring member, such as a MetalLB speaker, or empty if it is unknown."""
+        self._rewritten: dict[bytes, bytes] = {}
+        """The MAC from which each member's requests arrive with a signature that does not verify."""
 
     def locate(self, places: Iterable[tuple[str, bytes]], *, plain: bool) -> None:
         """Record the members' gossip addresses, from pairs of name and packed address.
@@ -51,6 +53,7 @@ class Places:
         for member in members:
             self._names.pop(member, None)
             self._plain.pop(member, None)
+            self._rewritten.pop(member, None)
             self._forget_address(member)
 
     def _forget_address(self, member: bytes) -> None:
@@ -66,6 +69,18 @@ class Places:
             self._plain[member] = frame.sender_mac
             return None
         return member
+
+    def hear_unverified(self, frame: Said) -> None:
+        """Record the MAC of a request from a member's gossip address whose signature does not verify."""
+        if frame.operation == REQUEST and (member := self._at.get(frame.sender_ip)) is not None:
+            self._rewritten[member] = frame.sender_mac
+
+    def unverified_with(self, mac: bytes) -> list[bytes]:
+        """Return the members whose signed requests arrive from this MAC, and do not verify.
+
+        A bridge over Wi-Fi causes that, because it replaces the MAC that the signature covers.
+        """
+        return [member for member, known in self._rewritten.items() if known == mac]
 
     def plain_with(self, mac: bytes) -> bytes | None:
         """Return the hashed name of the non-vipring member (such as a MetalLB speaker) that has this MAC.

@@ -7,7 +7,7 @@ import pytest
 from announcer.layer2.claims.states import State
 from announcer.layer2.conflictdetection import ALARM_S, IDENTIFY_S, MAX_ALARMED
 from announcer.layer2.conflicts import ConflictResponse, Who
-from announcer.layer2.messages import Add, ClaimChanged, ForeignAnswer, Introduce, Renew
+from announcer.layer2.messages import Add, ClaimChanged, ForeignAnswer, Introduce, Locate, Members, Renew
 from announcer.layer2.segment.membertable import MemberTable
 from announcer.layer2.wire import arp, signed
 from announcer.layer2.wire.frame import Said, directed, gratuitous
@@ -114,6 +114,23 @@ def test_another_ring_secret_is_a_strangers_where_the_address_is_announced(data:
     assert bench.take(ClaimChanged) == []
     assert bench.sent == []
     assert bench.ask() is not None
+
+
+@pytest.mark.parametrize("alive", [True, False])
+@pytest.mark.parametrize("own_address", [True, False], ids=["rewritten MAC", "namesake in another cluster"])
+def test_a_live_member_whose_mac_is_rewritten_is_no_stranger(own_address: bool, alive: bool) -> None:
+    bench = owner()
+    place = bytes([198, 18, 0, 12])
+    bench.core.receive_command(Locate(0, bench.now, False, (("n2", place),)), now=bench.now)
+    bench.core.receive_command(Members(0, bench.now, alive, (ANOTHER.hash,)), now=bench.now)
+    sender = place if own_address else bytes([198, 18, 0, 99])
+    bench.say(
+        ANOTHER.sign(Said(arp.BROADCAST, ASKER, arp.REQUEST, ASKER, sender, bytes(6), sender), Kind.HELLO)
+    )
+    bench.say(ANOTHER.sign(gratuitous(arp.REQUEST, mac=ASKER, address=VIP), Kind.ANNOUNCEMENT))
+    bench.run(LOOKED_AT_S)
+    conflict = told_of(ASKER, Who.OTHER_RING, ConflictResponse.DEFENDED)
+    assert bench.take(ForeignAnswer) == ([] if own_address and alive else conflict)
 
 
 @pytest.mark.parametrize("known", [False, True], ids=["new", "known"])
