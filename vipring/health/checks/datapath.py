@@ -26,7 +26,15 @@ from vipring.health.checks.ipmode import proxied_addresses
 from vipring.health.checks.remoteowners import remote_addresses
 from vipring.health.checks.spreading import shares_by_address
 from vipring.health.checks.suspectremedies import Suspicion, remedy_for, source_ranges_remedy
-from vipring.health.checks.suspects import OF_SERVICE, Failure, Suspect, covers, failures_in, suspects_of
+from vipring.health.checks.suspects import (
+    OF_SERVICE,
+    Failure,
+    Suspect,
+    as_routed,
+    covers,
+    failures_in,
+    suspects_of,
+)
 from vipring.health.inspection import Connection, NodeTrial
 from vipring.health.snapshot import ServiceFacts, Snapshot
 from vipring.health.wording.subnets import question
@@ -335,6 +343,7 @@ def check_connections(snapshot: Snapshot) -> Iterator[Finding]:
     connections = snapshot.inspection.connections if snapshot.inspection else None
     if connections is None:
         return
+    connections = as_routed(snapshot, connections)
     failures = failures_in(snapshot, connections)
     evidence = _Evidence(connections, failures)
     tried = {connection.service for connection in connections}
