@@ -20,12 +20,16 @@ def explain(
     status: SpeakerStatus,
     vips: list[VipStatus],
     announcements: Mapping[str, Announcement],
+    now: datetime | None = None,
 ) -> None:
-    """Print each layer 2 address of a Service, with its owner's state and each node's rank or reason for exclusion."""
+    """Print each layer 2 address of a Service, with its owner's state and each node's rank or reason for exclusion.
+
+    `now` is the time of a status that was saved earlier.
+    """
     for vip in vips:
         if service in vip.services:
             _vip(console, vip, status, announcements[vip.address])
-    outsiders(console, status, datetime.now(UTC))
+    outsiders(console, status, now or datetime.now(UTC))
 
 
 def show_route(
