@@ -28,6 +28,10 @@ CERTIFICATE: Final = "the API server's certificate"
 _RIVAL_CAUSES: Final = {
     CILIUM: "any pool of Cilium, even a disabled one, makes Cilium remove other addresses from Services without a class"
 }
+_BESIDE_CLASS: Final = (
+    "ServiceLB empties a Service's status at each change of its endpoints, whatever the Service's class, "
+    "so the address drops out for a moment"
+)
 _RIVAL_REMEDIES: Final = {
     SERVICE_LB: "start k3s with --disable=servicelb",
     CILIUM: (
@@ -101,20 +105,24 @@ def _obstacles(seen: Inspection) -> Iterator[Finding]:
             )
 
 
+def _is_own(balancer: Balancer, snapshot: Snapshot) -> bool:
+    return (balancer.product, balancer.namespace) == (VIPRING, snapshot.namespace)
+
+
+def _own_classes(snapshot: Snapshot, seen: Inspection) -> set[str]:
+    """The classes that this installation serves. "" stands for the Services without one."""
+    return {balancer.lb_class for balancer in seen.balancers if _is_own(balancer, snapshot)} or {""}
+
+
 def _rivals(snapshot: Snapshot, seen: Inspection) -> Iterator[Balancer]:
-    """Yield other load balancers that serve vipring's Services, except a MetalLB that vipring replaces."""
-    own = [
-        balancer
-        for balancer in seen.balancers
-        if (balancer.product, balancer.namespace) == (VIPRING, snapshot.namespace)
-    ]
-    classes = {balancer.lb_class for balancer in own} or {""}
+    """Yield other load balancers that write to vipring's Services, except a MetalLB that vipring replaces."""
+    classes = _own_classes(snapshot, seen)
     migrating = any(speaker.pod and speaker.pod.metallb for speaker in snapshot.speakers)
     for balancer in seen.balancers:
         replaced = seen.before_install or (migrating and balancer.namespace == snapshot.namespace)
         if (
-            balancer not in own
-            and balancer.lb_class in classes
+            not _is_own(balancer, snapshot)
+            and (balancer.lb_class in classes or balancer.product == SERVICE_LB)
             and not (balancer.product == METALLB and replaced)
         ):
             yield balancer
@@ -129,14 +137,18 @@ def _other_balancers(snapshot: Snapshot, seen: Inspection) -> Iterator[Finding]:
     )
     writes = f"overwrites the status of {few(contested)}"
     remedy = "disable it, or separate the two by loadBalancerClass"
+    has_class = "" not in _own_classes(snapshot, seen)
     for product, objects in rivals:
-        cause = _RIVAL_CAUSES.get(product, f"{product} serves the same Services")
+        beside_class = product == SERVICE_LB and has_class
+        usual_cause = _RIVAL_CAUSES.get(product, f"{product} serves the same Services")
+        cause = _BESIDE_CLASS if beside_class else usual_cause
         yield finding(
             "OtherLoadBalancer",
             few(objects),
             f"{cause}, and something {writes}" if contested else cause,
             _RIVAL_REMEDIES.get(product, remedy),
             services=contested,
+            severity="note" if beside_class and not contested else None,
         )
     if contested and not rivals:
         written = few(sorted({address for addresses in contested.values() for address in addresses}))

@@ -82,6 +82,14 @@ def test_only_a_balancer_for_the_same_services_is_a_rival(balancers, rival):
     assert ids(balancers=own + balancers) == ["OtherLoadBalancer"] * rival
 
 
+@pytest.mark.parametrize(("flags", "severity"), [([], "warning"), (["--lb-class=ours"], "note")])
+def test_service_lb_is_reported_beside_a_class_too(flags, severity):
+    balancers = shipped(CLUSTER.namespace, *flags) + running({"image": "rancher/klipper-lb:v0.4.17"})
+    (found,) = findings(replace(CLUSTER, inspection=Inspection(balancers=balancers)))
+    assert (found.id, found.severity) == ("OtherLoadBalancer", severity)
+    assert "--disable=servicelb" in found.remedy
+
+
 @recorded
 @pytest.mark.parametrize("spec", [{"disabled": True}, {"serviceSelector": {"matchLabels": {"a": "b"}}}])
 def test_any_pool_of_cilium_is_a_rival(spec):

@@ -107,16 +107,9 @@ def test_a_planned_address_is_checked_before_it_exists_and_before_the_installati
     for before_install in (False, True):
         assert said(known, planned_api_address=PLANNED, before_install=before_install, **seen) == [
             "ApiAddressNeededToStart",
-            "ApiAddressWithoutClass",
             "ApiAddressNotCertified",
             "ApiAddressInIpvsMode",
         ]
-
-
-def test_a_planned_address_on_k3s_needs_the_class_although_no_servicelb_is_seen():
-    assert said(PLAIN, planned_api_address=PLANNED, kubernetes_version="v1.34.3+k3s1") == [
-        "ApiAddressWithoutClass"
-    ]
 
 
 def test_a_planned_address_is_checked_in_place_of_the_present_one():
