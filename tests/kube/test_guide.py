@@ -33,7 +33,8 @@ NEWER = "99.0.0"
 """The registry also has this version of each chart, which a command without a version would take."""
 OFFLINE = ("export ", "helm ", "kubectl apply -f manifests/namespace.yaml", "kubectl scale ", "kubectl wait ")
 """The beginnings of the commands that need no node."""
-USUAL = ("node-failure", "websites", "routine-tasks", "upgrade")
+OWN_TESTS = ("install", "uninstall", "start-cautiously", "from-metallb")
+"""The pages that begin or end an installation."""
 
 
 class Values(str):
@@ -162,9 +163,12 @@ def shell(
         yield found
 
 
-def test_the_tests_below_cover_every_page_with_a_helm_command() -> None:
-    pages = {page.stem for page in GUIDE if any(line.startswith("helm ") for line in commands(page.stem))}
-    assert pages == {"install", *USUAL, "uninstall", "start-cautiously", "from-metallb"}
+def usual_pages() -> list[str]:
+    """All other pages with a Helm command, in the order of the guide's contents."""
+    contents = (DOCS / "guide/README.md").read_text()
+    pages = [page.stem for page in GUIDE if any(line.startswith("helm ") for line in commands(page.stem))]
+    usual = (page for page in pages if page not in OWN_TESTS)
+    return sorted(usual, key=lambda page: contents.index(f"({page}.md)"))
 
 
 def test_every_installation_and_upgrade_passes_only_the_values_file() -> None:
@@ -176,12 +180,19 @@ def test_every_installation_and_upgrade_passes_only_the_values_file() -> None:
 
 
 @pytest.mark.slow(seconds=70)
-def test_from_the_installation_to_the_removal(shell: Shell) -> None:
+def test_from_the_installation_to_the_removal(shell: Shell, plane: ControlPlane) -> None:
+    kubectl = Kubectl(plane.kubeconfig, plane.directory, NAMESPACE, DEADLINE_S)
+    for kind in ("PodMonitor", "PrometheusRule"):
+        definition = metallb_chart.crd(kind, "monitoring.coreos.com", "v1")
+        (version,) = definition["spec"]["versions"]
+        version["schema"]["openAPIV3Schema"]["x-kubernetes-preserve-unknown-fields"] = True
+        kubectl("create", "-f", "-", stdin=json.dumps(definition))
+    kubectl("wait", "--for=condition=Established", "crd", "--all")
     steps = commands("install", "Install the chart")
     shell.run(*steps)
     (shell.directory / valuesfile.NAME).unlink()
     shell.run(*commands("install", "Get the file from a running release"))
-    for page in USUAL:
+    for page in usual_pages():
         steps += commands(page)
         shell.run(*commands(page))
         assert shell.runs(f"vipring-{__version__}")
