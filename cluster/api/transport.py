@@ -84,11 +84,13 @@ class Transport(httpx2.AsyncBaseTransport):
         These pools stay open until the certificates change again, so that their running requests can finish.
         """
         if old := [context for context in self._pools if context not in contexts]:
-            for pool in self._retired:
-                await pool.aclose()
+            # Move the pools before the first `await`, because concurrent requests come here too.
+            closing = self._retired
             self._retired = []
             for context in old:
                 self._retired.append(self._pools.pop(context))
+            for pool in closing:
+                await pool.aclose()
 
     async def _vouch_for_server(self, request: httpx2.Request) -> ssl.SSLContext | None:
         """Fetch the server's rejected certificate, and return a context that trusts it if a configured CA signed it."""

@@ -106,6 +106,19 @@ async def test_refused_requests_share_one_renewal(kubeconfig, tmp_path, status):
     assert (seen.count("new"), len(runs(tmp_path))) == (5, 2)
 
 
+async def test_concurrent_requests_survive_a_second_change_of_the_certificate(kubeconfig):
+    seen = []
+    async with server_that_refuses("", seen) as server:
+        access = kubeconfig_access(kubeconfig(server.url, *map(certificate, "abc")))
+        async with ApiClient(access) as client:
+            for last in (False, False, True):
+                async with anyio.create_task_group() as tasks:
+                    for _ in range(3):
+                        tasks.start_soon(client.raw, "GET", "/x")
+                assert last or access.plugin.renew(access.plugin.credential)
+    assert "".join(seen) == "aaabbbccc"
+
+
 async def test_an_expired_certificate_is_never_sent(kubeconfig):
     seen = []
     expired = certificate("old") | {"expirationTimestamp": PAST}
