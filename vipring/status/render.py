@@ -11,7 +11,7 @@ from rich.console import Console
 
 from vipring import tables
 from vipring.health.checks.addresses import AddressRow
-from vipring.health.overview import Overview, PeerRow, SpeakerRow
+from vipring.health.overview import Overview, PeerRow, PoolRow, SpeakerRow
 from vipring.health.render import show_finding, show_verdict
 from vipring.health.wording.words import counted
 from vipring.kube.scale import is_large
@@ -107,8 +107,8 @@ def show(
         "pool",
         "POOL USED SIZE SERVICES",
         known.pools,
-        lambda each: (each.name, str(each.used), _size(each.capacity), str(each.services)),
-        lambda each: "full" if each.used >= each.capacity else "not full",
+        _pool,
+        _pool_state,
         "not full",
     )
     section(
@@ -149,6 +149,17 @@ def _rest(console: Console, states: list[str], noun: str) -> None:
 
 def _because(state: str, reason: str) -> str:
     return f"{state}: {reason}" if reason else state
+
+
+def _pool(row: PoolRow) -> Iterable[str]:
+    used = ",".join(f"{family}:{usage.used}" for family, usage in row.families.items())
+    size = ",".join(f"{family}:{_size(usage.capacity)}" for family, usage in row.families.items())
+    return row.name, used or str(row.used), size or _size(row.capacity), str(row.services)
+
+
+def _pool_state(row: PoolRow) -> str:
+    has_full_family = any(usage.used >= usage.capacity > 0 for usage in row.families.values())
+    return "full" if has_full_family or row.used >= row.capacity else "not full"
 
 
 def _size(count: int) -> str:
