@@ -16,7 +16,7 @@ from cluster.text import in_quotes
 from tests import clusters
 from tests.lab.support.browser import MARKUP, NARROW, chromium, expect, screenshots, tab, too_wide, violations
 from vipring.health import bundle
-from vipring.health.overview import PoolRow, overview
+from vipring.health.overview import FamilyRow, PoolRow, overview
 from vipring.history.model import (
     AddressHistory,
     JournalSource,
@@ -145,6 +145,13 @@ async def test_the_keyboard_filters_and_turns_pages(browser):
         for key in ("Tab", "Enter", "Enter"):
             await page.keyboard.press(key)
         await expect(pager).to_contain_text("25–36 of 2000 addresses")
+        await page.get_by_role("link", name="Timeline").press("Enter")
+        await page.get_by_role("button", name="24 h").press("Enter")
+        top = await page.evaluate("scrollY")
+        await page.reload()
+        await expect(pager).to_contain_text("25–36 of 2000 addresses")
+        await expect(page.get_by_role("button", name="24 h")).to_have_attribute("aria-pressed", "true")
+        assert await page.evaluate("scrollY") == top > 0
         await page.locator("#addresses .address button").first.press("Enter")
         await page.get_by_role("button", name="Filter the page").press("Enter")
         await expect(page.locator("#addresses tbody tr")).to_have_count(1)
@@ -228,7 +235,7 @@ async def test_the_legend_names_nodes_deleted_services_are_marked_and_empty_card
         board.post(TIMELINE, history(timeline, {row.services[0] for row in after.addresses}), good_for_s=3600)
         await expect(page.locator(".lane").last).to_have_text("198.18.9.9 deleteddefault/gonen1")
         await expect(page.locator(".events")).to_contain_text(f"waited 2.10 s until {dead} was declared dead")
-        await expect(page.locator("nav a:visible")).to_have_text(["Addresses", "Timeline", "Ring"])
+        await expect(page.locator("nav a:visible")).to_have_text(["Addresses", "Timeline", "Ring", "Manual"])
         await expect(page.locator("#sessions")).to_be_hidden()
         colours = (
             "(all) => all.map((one) => "
@@ -285,10 +292,15 @@ async def test_a_long_remedy_fits_and_links_to_the_manual_and_a_full_pool_says_s
         ),
     )
     pools = [PoolRow(name=f"pool-{used}", used=used, capacity=7, services=used) for used in range(8)]
+    families = {"IPv4": FamilyRow(used=2, capacity=2), "IPv6": FamilyRow(used=0, capacity=256)}
+    pools.append(PoolRow(name="dual", used=2, capacity=258, services=2, families=families))
     timeline = failover(overview(clusters.snapshot(3, 4)), document)
     async with showing(browser, replace(document, findings=(finding,), pools=pools), timeline) as (page, _):
         await expect(page.locator("#pools li").first).to_have_text("pool-7full7 of 7 used")
-        await expect(page.locator("#pools .state")).to_have_count(1)
+        await expect(page.locator("#pools li").nth(1)).to_have_text(
+            "dualIPv4 full2 of 2 IPv4 used0 of 256 IPv6 used"
+        )
+        await expect(page.locator("#pools .state")).to_have_count(2)
         await expect(page.locator(".finding a")).to_have_text(["docs/reference/bgp.md", finding.manual])
         await expect(page.locator(".finding dd").first).to_have_text(finding.cause)
         await expect(page.locator(".finding code")).to_have_text([command])
@@ -297,16 +309,13 @@ async def test_a_long_remedy_fits_and_links_to_the_manual_and_a_full_pool_says_s
         assert await too_wide(page) == []
         await page.locator(".finding code").click()
         assert await page.evaluate("getSelection().toString()") == command
-        async with page.context.expect_page() as opened:
-            await page.get_by_role("link", name=finding.manual).click()
-        manual = await opened.value
-        await expect(manual.locator(":target")).to_have_text(finding.id)
-        await expect(manual.locator(":target")).to_be_in_viewport()
-        await manual.set_viewport_size(NARROW)
-        assert await too_wide(manual) == []
-        await manual.goto(manual.url.replace("trouble.md", "status.md"))
-        await screenshots(manual, "manual")
-        assert await violations(manual) == []
+        await page.get_by_role("link", name=finding.manual).click()
+        await expect(page.locator(":target")).to_have_text(finding.id)
+        await expect(page.locator(":target")).to_be_in_viewport()
+        assert await too_wide(page) == []
+        await page.goto(page.url.replace("trouble.md", "status.md"))
+        await screenshots(page, "manual")
+        assert await violations(page) == []
 
 
 async def test_an_overdue_document_is_called_stale(browser):

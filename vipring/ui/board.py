@@ -11,11 +11,13 @@ from typing import Final
 import anyio
 import msgspec
 
+from vipring.history.model import Timeline
 from vipring.ui.inspector import Inspector
 
 OVERVIEW: Final = "overview"
 TIMELINE: Final = "timeline"
-"""OVERVIEW and TIMELINE name the two JSON documents that the web page polls."""
+ENTRANCES: Final = "entrances"
+"""OVERVIEW, TIMELINE and ENTRANCES name the JSON documents that the web page polls. Only a bundle has the last."""
 HOLD_S: Final = 1.0
 """The long-poll timeout. It is short because all tabs share a browser's six connections to a server."""
 IDLE_S: Final = 2.0
@@ -25,13 +27,12 @@ IDLE_S: Final = 2.0
 class Entry(msgspec.Struct, frozen=True, kw_only=True):
     """One JSON document in the response to a browser's poll.
 
-    `document` is null if there is none yet, or if the browser already has this `revision`. `age_s` is the time since
-    it was collected, `error` is why its last refresh failed, and `remedy` is vipring's advice on that.
+    `document` is null if there is none yet, or if the browser already has this `revision`. `error` is why its last
+    refresh failed, and `remedy` is vipring's advice on that.
     """
 
     revision: str
     document: msgspec.Raw
-    age_s: float | None
     stale: bool
     error: str
     remedy: str
@@ -67,7 +68,6 @@ class _Slot:
         return Entry(
             revision=self.revision,
             document=msgspec.Raw(self.body if self.body and known != self.revision else b"null"),
-            age_s=round(age, 1) if self.body else None,
             stale=bool(self.body) and (bool(self.error) or age > self.good_for_s),
             error=self.error,
             remedy=self.remedy,
@@ -79,11 +79,12 @@ class Board:
     """The document cache between the cluster pollers and the browser tabs.
 
     Pollers await `wanted` and store documents with `post`. Tabs call `wait_for_news`. `inspector` serves details of
-    addresses and nodes in the latest overview.
+    addresses and nodes in the latest overview, and `timeline` has their events.
     """
 
     about: About
     inspector: Inspector | None = None
+    timeline: Timeline | None = None
     _slots: dict[str, _Slot] = field(default_factory=dict)
     _steps: dict[str, str] = field(default_factory=dict)
     _posted: anyio.Event = field(default_factory=anyio.Event)

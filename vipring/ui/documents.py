@@ -1,4 +1,4 @@
-"""Converts the results of `status` and `timeline` into the web page's two JSON documents. Pure."""
+"""Converts the results of `status` and `timeline` into the web page's JSON documents. Pure."""
 
 from __future__ import annotations
 
@@ -38,6 +38,7 @@ class History(msgspec.Struct, frozen=True, kw_only=True):
     """The web page's timeline. `deleted` are Services in it that no longer exist as type LoadBalancer.
 
     `unannounced` has the reason for each address that no node announces now. `reasons` has each reason in words.
+    `unrecorded` has the start and end of each time that no speaker has a record of.
     """
 
     until: float
@@ -47,6 +48,7 @@ class History(msgspec.Struct, frozen=True, kw_only=True):
     deleted: tuple[str, ...]
     unannounced: dict[str, str] = {}
     reasons: dict[str, str] = {}
+    unrecorded: tuple[tuple[float, float], ...] = ()
 
 
 def aimed(overview: Overview, advice: Callable[[str], str]) -> Overview:
@@ -78,13 +80,39 @@ def history(timeline: Timeline, services: Collection[str] | None = None) -> Hist
         until=timeline.until,
         addresses=timeline.addresses,
         speakers=timeline.speakers,
-        lines=tuple(sorted(map(_row, incidents(timeline)), key=lambda row: row.at)),
+        lines=_lines(timeline),
         deleted=tuple(sorted(named.difference(services))) if services is not None else (),
         unannounced={
             outage.address: outage.reason for outage in timeline.unannounced if outage.ended_at is None
         },
         reasons={outage.reason: reason_in_words(outage.reason) for outage in timeline.unannounced},
+        unrecorded=tuple((gap.start, gap.end) for gap in timeline.unwitnessed if gap.node is None),
     )
+
+
+def address_events(timeline: Timeline | None, addresses: Collection[str]) -> tuple[TimelineRow, ...]:
+    """Return the lines of the timeline that name one of these addresses."""
+    lines = _lines(timeline) if timeline is not None else ()
+    return tuple(line for line in lines if not line.names.isdisjoint(addresses))
+
+
+def node_events(timeline: Timeline | None, node: str) -> tuple[TimelineRow, ...]:
+    """Return the lines of the timeline that name this node."""
+    return address_events(timeline, [node])
+
+
+def entrances(snapshot: Snapshot) -> dict[str, list[str]]:
+    """Map each Service behind an ingress controller to the controller's LoadBalancers, as far as those are known."""
+    backends = snapshot.inspection.ingress_backends if snapshot.inspection is not None else ()
+    found: dict[str, set[str]] = {backend: set() for backend in backends}
+    for site in snapshot.topology.sites if snapshot.topology is not None else ():
+        for backend in site.backends:
+            found.setdefault(backend, set()).update(site.entrances)
+    return {backend: sorted(services) for backend, services in found.items()}
+
+
+def _lines(timeline: Timeline) -> tuple[TimelineRow, ...]:
+    return tuple(sorted(map(_row, incidents(timeline)), key=lambda row: row.at))
 
 
 def _row(incident: Incident) -> TimelineRow:

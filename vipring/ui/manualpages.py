@@ -1,4 +1,7 @@
-"""Renders the manual that the command line ships, so that the web page's links need no checkout and no network."""
+"""Renders the manual that the command line ships, so that the web page's links need no checkout and no network.
+
+A file's name is its path in the repository, such as `docs/reference/trouble.md`, and also its URL relative to the page.
+"""
 
 from __future__ import annotations
 
@@ -6,19 +9,40 @@ import html
 import mimetypes
 import posixpath
 import re
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from itertools import pairwise
+from pathlib import Path
 from typing import Final
+from urllib.parse import urlencode
 
 from markdown_it import MarkdownIt
 from markdown_it.token import Token
 
 from vipring import __version__, manual
+from vipring.ui import diagrams
 
-PREFIX: Final = "/docs/"
-"""A reference such as `docs/reference/trouble.md#nodedown` is also the URL of that section, relative to the page."""
+CONTENTS: Final = "docs/"
+"""The name of the table of contents, with which the names of the manual's own pages begin."""
+BACK: Final = "back"
+"""The parameter with the query and fragment of the view from which the reader came. Every link passes it on."""
 
+_OTHER_PAGES: Final = (
+    "manifests/chart/README.md",
+    "manifests/monitoring/README.md",
+    "CHANGELOG.md",
+    "SECURITY.md",
+    "CONTRIBUTING.md",
+)
+_PARTS: Final = {
+    "guide": "Guide",
+    "reference": "Reference",
+    "figures": "Figures",
+    "internals": "Internals",
+}
+_SOURCES: Final = (".yaml", ".json")
 _COMMENT: Final = re.compile(r"^ *<!--.*?-->\n", re.MULTILINE)
+_DIAGRAM: Final = re.compile(r"^```mermaid\n(.*?)^```", re.MULTILINE | re.DOTALL)
+_TITLE: Final = re.compile(r"^# (.+)", re.MULTILINE)
 _DOCUMENT: Final = """<!doctype html>
 <html lang="en">
 <head>
@@ -33,7 +57,7 @@ _DOCUMENT: Final = """<!doctype html>
   <header>
     <span class="brand"><img src="{root}icon.svg" alt="" width="20" height="20">vipring</span>
     <span id="source">Manual of version {version}</span>
-    <nav><a href="{root}">Cluster</a></nav>
+    <nav><a href="{cluster}">Back to the cluster</a><a href="{contents}">Contents</a></nav>
   </header>
   <main class="manual">{content}</main>
 </body>
@@ -41,22 +65,63 @@ _DOCUMENT: Final = """<!doctype html>
 """
 
 
-def read(name: str) -> tuple[bytes, str] | None:
-    """Return the body and media type of a page or picture, such as internals/ring.md. None if there is none."""
-    pages = manual.pages()
-    if name in pages:
-        return _document(name, pages[name].read_text(encoding="utf-8"), pages).encode(), "text/html"
-    root = manual.folder()
-    for path in root.rglob("*"):
-        kind = mimetypes.guess_type(path.name)[0] or ""
-        if kind.startswith("image/") and path.relative_to(root).as_posix() == name:
-            return path.read_bytes(), kind
-    return None
+def read(name: str, back: str = "") -> tuple[bytes, str] | None:
+    """Return the body and media type of a page, a picture or a manifest. None if there is none.
+
+    `back` is the value of the parameter BACK. Anything but a query or a fragment is ignored.
+    """
+    files = _files()
+    back = back if back.startswith(("?", "#")) else ""
+    if name == CONTENTS:
+        return _document(name, _contents(files), files, back).encode(), "text/html"
+    if name not in files:
+        return None
+    if name.endswith(".md"):
+        return _document(name, files[name].read_text(encoding="utf-8"), files, back).encode(), "text/html"
+    return files[name].read_bytes(), _picture_type(files[name]) or "text/plain"
 
 
-def _document(name: str, text: str, pages: Container[str]) -> str:
+def _files() -> dict[str, Path]:
+    """Return all that is served, by name. A wheel has these files in the same places as the repository."""
+    root = manual.folder().parent
+    paths = [
+        *(path for path in manual.folder().rglob("*") if path.suffix == ".md" or _picture_type(path)),
+        *(path for path in (root / "manifests").rglob("*") if path.suffix in _SOURCES),
+        *(root / name for name in _OTHER_PAGES),
+    ]
+    return {path.relative_to(root).as_posix(): path for path in paths if path.is_file()}
+
+
+def _picture_type(path: Path) -> str:
+    kind = mimetypes.guess_type(path.name)[0] or ""
+    return kind if kind.startswith("image/") else ""
+
+
+def _contents(files: Mapping[str, Path]) -> str:
+    """Return the table of contents as Markdown. A part's pages are in the order in which its own index names them."""
+
+    def entry(name: str) -> str:
+        title = _TITLE.search(files[name].read_text(encoding="utf-8"))
+        return f"* [{title[1] if title else name}](../{name})"
+
+    lines = ["# Contents"]
+    for part, heading in _PARTS.items():
+        folder = f"{CONTENTS}{part}/"
+        index = f"{folder}README.md"
+        links = (
+            re.findall(r"\]\(([^)#]+)", files[index].read_text(encoding="utf-8")) if index in files else []
+        )
+        pages = sorted(name for name in files if name.startswith(folder) and name.endswith(".md"))
+        ordered = dict.fromkeys([index, *(folder + link for link in links), *pages])
+        lines += [f"## {heading}", *(entry(name) for name in ordered if name in pages)]
+    others = (*_OTHER_PAGES, f"{CONTENTS}decisions/README.md")
+    return "\n".join([*lines, "## Further pages", *(entry(name) for name in others if name in files)])
+
+
+def _document(name: str, text: str, files: Container[str], back: str) -> str:
+    query = f"?{urlencode({BACK: back})}" if back else ""
     markdown = MarkdownIt("commonmark", {"html": False}).enable("table")
-    tokens = markdown.parse(_COMMENT.sub("", text))
+    tokens = markdown.parse(_DIAGRAM.sub(_in_words, _COMMENT.sub("", text)))
     headings = []
     for token, following in pairwise(tokens):
         if token.type == "heading_open":
@@ -65,28 +130,43 @@ def _document(name: str, text: str, pages: Container[str]) -> str:
         # The Content-Security-Policy forbids the inline style with which a table's column is aligned.
         token.attrs.pop("style", None)
         if token.children:
-            token.children = list(_without_dead_links(token.children, name, pages))
-    content = markdown.renderer.render([*filter(_is_shown, tokens)], markdown.options, {})
+            token.children = list(map(_unbroken, _with_links(token.children, name, files, query)))
+    content = markdown.renderer.render(tokens, markdown.options, {})
     # A table or code block can scroll sideways, so the keyboard must be able to reach it.
     content = re.sub("<(table|pre)>", r'<\1 tabindex="0">', content)
-    title = html.escape(headings[0].replace("`", "") if headings else name)
+    root = "../" * name.count("/") or "./"
     return _DOCUMENT.format(
-        title=title, root="../" * (name.count("/") + 1), version=__version__, content=content
+        title=html.escape(headings[0].replace("`", "") if headings else name),
+        root=root,
+        cluster=html.escape(root + back),
+        contents=root + CONTENTS + query,
+        version=__version__,
+        content=content,
     )
 
 
-def _is_shown(token: Token) -> bool:
-    """Whether a block can be shown. A diagram needs a script that only the manual's site has."""
-    return not (token.type == "fence" and token.info == "mermaid")
+def _in_words(diagram: re.Match[str]) -> str:
+    return "\n".join(f"* {step}" for step in diagrams.steps(diagram[1]))
 
 
-def _without_dead_links(tokens: Sequence[Token], page: str, pages: Container[str]) -> Iterator[Token]:
-    """Keep only the text of links to the repository's other files, which the server does not have."""
+def _with_links(tokens: Sequence[Token], page: str, files: Container[str], query: str) -> Iterator[Token]:
+    """Add `query` to the links to other pages, and keep only the text of links to files that are not served."""
     dead = False
     for token in tokens:
         if token.type == "link_open":
-            file = str(token.attrs["href"]).partition("#")[0]
-            target = posixpath.normpath(posixpath.join(posixpath.dirname(page), file)) if file else page
-            dead = "://" not in file and target not in pages
+            file, mark, anchor = str(token.attrs["href"]).partition("#")
+            own = bool(file) and "://" not in file
+            dead = own and posixpath.normpath(posixpath.join(posixpath.dirname(page), file)) not in files
+            if own:
+                token.attrSet("href", file + query + mark + anchor)
         if not (dead and token.type in ("link_open", "link_close")):
             yield token
+
+
+def _unbroken(token: Token) -> Token:
+    """Let code wrap only between its words, because a break after a flag's dashes would look like a space."""
+    if token.type != "code_inline":
+        return token
+    words = map(html.escape, token.content.split(" "))
+    code = " ".join(f"<span>{word}</span>" if "-" in word else word for word in words)
+    return Token("html_inline", "", 0, content=f"<code>{code}</code>")

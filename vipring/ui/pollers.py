@@ -97,6 +97,7 @@ class Pollers:
             await self._journals.poll(cluster.client, cluster.pods, cluster.reporters, progress)
             began = time.process_time()
             timeline = merge(self._journals.journals(), time.time() - HISTORY_S)
+            self._board.timeline = timeline
             last = self._board.inspector
             known = history(timeline, existing(last.snapshot) if last is not None else None)
             pause_s = self._post(TIMELINE, known, began, max(TIMELINE_S, len(cluster.pods) / JOURNALS_PER_S))

@@ -23,8 +23,8 @@ from vipring.history.merge import merge
 from vipring.kube.client import SourceError, Where
 from vipring.terminal import tell
 from vipring.ui.access import Access
-from vipring.ui.board import OVERVIEW, TIMELINE, About, Board
-from vipring.ui.documents import HISTORY_S, existing, history
+from vipring.ui.board import ENTRANCES, OVERVIEW, TIMELINE, About, Board
+from vipring.ui.documents import HISTORY_S, entrances, existing, history
 from vipring.ui.inspector import Inspector
 from vipring.ui.pollers import Pollers
 from vipring.ui.server import address, server
@@ -66,8 +66,9 @@ async def recorded(path: Path, listener: socket.socket, browse: bool) -> None:
     board = Board(About(source=path.name, namespace=saved.snapshot.namespace, live=False))
     board.inspector = Inspector(saved.snapshot, overview(saved.snapshot))
     board.post(OVERVIEW, board.inspector.overview, good_for_s=math.inf)
-    timeline = merge(saved.journals, saved.journals.wall - HISTORY_S)
-    board.post(TIMELINE, history(timeline, existing(saved.snapshot)), good_for_s=math.inf)
+    board.post(ENTRANCES, entrances(saved.snapshot), good_for_s=math.inf)
+    board.timeline = merge(saved.journals, saved.journals.wall - HISTORY_S)
+    board.post(TIMELINE, history(board.timeline, existing(saved.snapshot)), good_for_s=math.inf)
     await _serve(board, listener, browse)
 
 

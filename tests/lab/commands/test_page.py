@@ -54,6 +54,8 @@ async def test_the_page_shows_a_healthy_cluster(lab, url, browser):
         await dialog.get_by_role("button", name="n1").click()
         await expect(dialog.get_by_role("table", name="BGP sessions")).to_contain_text("established")
         await screenshots(page, "3-node")
+        await page.go_back()
+        await expect(dialog.get_by_role("table", name="BGP routes")).to_be_visible()
     async with httpx2.AsyncClient(trust_env=False) as http:
         assert (await http.get(f"{url}news", headers={"host": "rebound.test"})).status_code == 403
     assert (lab.run_dir / "page.log").read_text() == "vipring: the page is served until Ctrl-C\n"

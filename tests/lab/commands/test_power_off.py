@@ -75,6 +75,7 @@ async def test_the_page_shows_it_within_two_seconds_and_it_is_the_only_death(lab
     await expect(lane.locator(".outage + .owned").and_(lane.locator(".period").last)).to_have_text(heir)
     moves = page.locator(".events li", has_text=re.compile(r"from n\d to "))
     await expect(moves.first).to_contain_text(re.compile(f"from {owner} to .*without an owner"))
+    await expect(lane.locator(".faults")).to_contain_text(re.compile(r"no owner .*for [\d.]+ s at"))
     await expect(page.get_by_role("img", name="2 of 3 members are alive")).to_be_visible()
     assert await violations(page) == []
     await screenshots(page, "3-dead")
@@ -82,5 +83,10 @@ async def test_the_page_shows_it_within_two_seconds_and_it_is_the_only_death(lab
         await expect(lane.get_by_text(heir)).to_be_visible()
         above = {**WIDE, "x": 0, "y": 0, "height": (await page.locator("#sessions").bounding_box())["y"]}
         await page.screenshot(path=Path(directory, "ui.png"), full_page=True, clip=above)
+    await lane.get_by_role("button", name=WEB).press("Enter")
+    events = page.get_by_role("dialog").locator(".events")
+    await expect(events).to_contain_text(f"moved from {owner} to ")
+    await page.go_back()
+    await expect(page.get_by_role("dialog")).to_be_hidden()
     assert await declared_dead(lab, cut.others, served_since) == {owner}
     assert 0 < took < SHOWS_WITHIN_S

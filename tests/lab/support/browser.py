@@ -46,11 +46,13 @@ async def chromium() -> AsyncIterator[Browser]:
 
 
 @asynccontextmanager
-async def tab(browser: Browser, url: str, *, excused: str | None = None) -> AsyncIterator[Page]:
+async def tab(
+    browser: Browser, url: str, *, excused: str | None = None, zone: str | None = None
+) -> AsyncIterator[Page]:
     """An open page. In the end, its console must be empty but for lines with `excused`, and it asked nobody else."""
     console: list[str] = []
     asked: list[str] = []
-    async with await browser.new_context(viewport=WIDE) as context:
+    async with await browser.new_context(viewport=WIDE, timezone_id=zone) as context:
         page = await context.new_page()
         page.on("console", lambda message: console.append(message.text))
         page.on("pageerror", lambda error: console.append(error.stack or error.message))
@@ -62,7 +64,7 @@ async def tab(browser: Browser, url: str, *, excused: str | None = None) -> Asyn
             print(*console, await page.locator("body").inner_text(), sep="\n")
             raise
     assert [line for line in console if not (excused and excused in line)] == []
-    assert [other for other in asked if not other.startswith(url)] == []
+    assert [other for other in asked if not other.startswith(url.partition("?")[0])] == []
 
 
 async def violations(page: Page) -> list[str]:

@@ -1,9 +1,10 @@
 // The addresses, and their pools.
 
 import { h } from "./dom.js";
-import { byName, count, few, since } from "./format.js";
+import { filtered, namesOf, soughtBehind } from "./filter.js";
+import { byName, count, few, localised, since } from "./format.js";
 import { empty, filterButton, paged, state, subjectButton, table, title, unwellFirst, word } from "./parts.js";
-import { filtered, view } from "./view.js";
+import { view } from "./view.js";
 
 const TONES = { announced: "good", moving: "warning", conflict: "bad", unannounced: "bad" };
 const PROTOCOLS = { layer2: "layer 2", bgp: "BGP", "layer2+bgp": "layer 2, BGP" };
@@ -12,7 +13,7 @@ export const tone = (row) => TONES[row.state] ?? "unknown";
 
 export function addresses(overview) {
   const nodes = (row) => [row.owner, ...row.nodes, ...Object.keys(row.shares)];
-  const names = (row) => [row.address, ...row.services, row.pool, ...nodes(row), row.protocol, row.state];
+  const names = (row) => [...namesOf(row), row.pool, ...nodes(row), row.protocol, row.state];
   const rows = filtered(overview.addresses, names);
   if (!rows.length) return empty(`No address matches “${view.filter}”. Esc clears the filter.`);
   return table("addresses", unwellFirst(rows, tone), {
@@ -20,10 +21,10 @@ export function addresses(overview) {
     key: (row) => row.address,
     columns: [
       ["Address", (row) => subjectButton("address", row.address), "address"],
-      ["Service", (row) => few(row.services, 2), "wide"],
+      ["Service", services, "wide"],
       [
         "State",
-        (row) => [state(tone(row), row.state), row.reason && h("small", row.reason), spread(row)],
+        (row) => [state(tone(row), row.state), row.reason && h("small", localised(row.reason)), spread(row)],
         "condition",
       ],
       ["Owner", owner],
@@ -33,6 +34,11 @@ export function addresses(overview) {
       ["Age", (row) => since(row.since, overview.taken), "number"],
     ],
   });
+}
+
+function services(row) {
+  const behind = soughtBehind(row.services);
+  return [few(row.services, 2), behind.length > 0 && h("small", `in front of ${few(behind)}`)];
 }
 
 /** Each node's share of the new connections to a spread address. */
@@ -52,20 +58,26 @@ function owner(row) {
   return [row.owner && subjectButton("node", row.owner), row.owner && routed && " and ", routed];
 }
 
+const isFull = ({ used, capacity }) => capacity > 0 && used >= capacity;
+
+/** The figures of each IP family, because a dual-stack pool is full when one of them is. */
+function usages(pool) {
+  const families = Object.entries(pool.families);
+  return families.length ? families : [["", pool]];
+}
+
 export function pools(overview) {
-  const isFull = ({ used, capacity }) => capacity > 0 && used >= capacity;
-  const fullFirst = unwellFirst(overview.pools, (each) => (isFull(each) ? "warning" : "good"));
-  const [shown, pager] = paged("pools", fullFirst, 6);
-  const pool = ({ name, used, capacity }) => {
+  const poolTone = (pool) => (usages(pool).some(([, figures]) => isFull(figures)) ? "warning" : "good");
+  const [shown, pager] = paged("pools", unwellFirst(overview.pools, poolTone), 6);
+  const usage = ([family, { used, capacity }]) => {
     const full = isFull({ used, capacity });
-    return h(
-      "li",
-      { key: name, class: full ? "full" : null },
-      filterButton(name),
-      full && state("warning", "full"),
-      h("span.quiet", `${used} of ${capacity > 1e9 ? capacity.toExponential(1) : capacity} used`),
-      h("span.bar", h("span", { style: `width:${capacity ? (100 * used) / capacity : 0}%` })),
-    );
+    const size = capacity > 1e9 ? capacity.toExponential(1) : capacity;
+    return [
+      full && state("warning", `${family} full`.trim()),
+      h("span.quiet", `${used} of ${size} ${family && `${family} `}used`),
+      h("span.bar", { class: full && "full" }, h("span", { style: `width:${capacity ? (100 * used) / capacity : 0}%` })),
+    ];
   };
-  return shown.length > 0 && [title("pools", "Pools"), h("ul", shown.map(pool)), pager];
+  const row = (pool) => h("li", { key: pool.name }, filterButton(pool.name), usages(pool).map(usage));
+  return shown.length > 0 && [title("pools", "Pools"), h("ul", shown.map(row)), pager];
 }

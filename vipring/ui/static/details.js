@@ -2,11 +2,13 @@
 
 import { tone as addressTone } from "./addresses.js";
 import { h, render } from "./dom.js";
-import { words } from "./format.js";
+import { eventList } from "./events.js";
+import { localised, words } from "./format.js";
+import { ask } from "./news.js";
 import { empty, prose, state, subjectButton, table, word } from "./parts.js";
 import { tone as nodeTone } from "./ring.js";
 import { finding } from "./verdict.js";
-import { filterBy, inspect, view } from "./view.js";
+import { IN_DIALOG, filterBy, inspect, view } from "./view.js";
 
 const ANSWER_MS = 10000;
 const SUBJECTS = { Address: "address", Node: "node" };
@@ -17,7 +19,8 @@ const dialog = document.getElementById("details");
 let known = { subject: null };
 let outdated = null;
 
-// The event comes late, perhaps after another subject was chosen.
+// Esc. The event "close" comes late, perhaps after an update has opened the dialog again.
+dialog.addEventListener("cancel", () => inspect(null));
 dialog.addEventListener("close", () => dialog.open || inspect(null));
 // Only the backdrop and the border are the dialog itself.
 dialog.addEventListener("mousedown", (event) => event.target === dialog && inspect(null));
@@ -25,7 +28,7 @@ dialog.addEventListener("mousedown", (event) => event.target === dialog && inspe
 /** Show the chosen subject, if any. `notice` says why the page does not show the present. */
 export function details(notice) {
   outdated = notice;
-  if (view.subject !== known.subject) {
+  if (view.subject?.kind !== known.subject?.kind || view.subject?.name !== known.subject?.name) {
     known = { subject: view.subject };
     if (view.subject) follow(known);
   }
@@ -36,12 +39,9 @@ async function follow(asked) {
   const query = new URLSearchParams({ [asked.subject.kind]: asked.subject.name });
   while (asked === known) {
     if (!document.hidden) {
-      try {
-        const response = await fetch(`details?${query}`, { signal: AbortSignal.timeout(ANSWER_MS) });
-        Object.assign(asked, { answer: await response.json(), failed: false });
-      } catch {
-        asked.failed = true;
-      }
+      const answer = await ask(`details?${query}`, ANSWER_MS);
+      asked.answer = answer ?? asked.answer;
+      asked.failed = !answer;
       draw();
     }
     await new Promise((resolve) => setTimeout(resolve, 1000 * (asked.answer?.again_s ?? 1)));
@@ -53,10 +53,6 @@ function draw() {
   if (!subject) return dialog.open && dialog.close();
   const { kind, name } = subject;
   const warning = outdated ?? (failed && prose("`vipring ui` does not answer."));
-  const filter = () => {
-    inspect(null);
-    filterBy(name);
-  };
   const focused = dialog.contains(document.activeElement);
   render(
     dialog,
@@ -66,27 +62,29 @@ function draw() {
       answer?.state && state(TONES[kind](answer), words(answer.state)),
       h(
         "div.actions",
-        h("button", { onclick: filter }, "Filter the page"),
+        h("button", { onclick: () => filterBy(name) }, "Filter the page"),
         h("button", { id: "details-close", autofocus: true, onclick: () => inspect(null) }, "Close"),
       ),
     ),
     warning && h("p.lines", state("warning", "Outdated"), " ", warning),
-    !answer ? empty("Asking …") : answer.state ? content(answer) : empty(`No such ${kind} is known now.`),
+    !answer && empty(failed ? `The details of this ${kind} cannot be loaded.` : "Asking …"),
+    answer && (answer.state ? content(answer) : empty(`No such ${kind} is known.`)),
   );
   if (!dialog.open) dialog.showModal();
   // The button that led to another subject is gone.
   else if (focused && !dialog.contains(document.activeElement)) document.getElementById("details-close").focus();
 }
 
-function content({ reason, facts, findings, sections, command }) {
+function content({ reason, facts, findings, sections, events, command }) {
   return [
-    reason && h("p.lines", reason),
+    reason && h("p.lines", localised(reason)),
     h(
       "dl.facts",
       Object.entries(facts).map(([name, value]) => h("div", { key: name }, h("dt", name), h("dd", value))),
     ),
     findings.length > 0 && [h("h3", "Findings"), h("ul", findings.map((each) => finding(each, "h4")))],
     sections.map(section),
+    events.length > 0 && [h("h3", "Timeline"), eventList(events, `${IN_DIALOG}events`)],
     command && h("p.footnote", "In a terminal: ", prose(command)),
   ];
 }
@@ -98,10 +96,11 @@ function section({ title, lines, columns, rows }) {
     "div.part",
     { key: title },
     h("h3", title),
-    lines.map((line) => h("p.lines", line)),
+    lines.map((line) => h("p.lines", localised(line))),
     rows.length > 0 &&
       table("rows", rows, {
         label: title,
+        id: IN_DIALOG + title.split(":")[0],
         size: 10,
         key: (row) => row.slice(0, 2).join(" "),
         columns: columns.map((heading, place) => [heading, (row) => cell(heading, row[place])]),

@@ -3,28 +3,33 @@
 import { addresses, pools } from "./addresses.js";
 import { details } from "./details.js";
 import { h, render } from "./dom.js";
-import { moment, zone } from "./format.js";
+import { onEvents } from "./events.js";
+import { learn } from "./filter.js";
+import { taken } from "./format.js";
 import { follow } from "./news.js";
-import { icon, prose, state } from "./parts.js";
+import { icon, manualPage, prose, state } from "./parts.js";
 import { ring } from "./ring.js";
+import { restoreScroll } from "./scroll.js";
 import { sessions } from "./sessions.js";
 import { timeline } from "./timeline.js";
 import { findings, verdict } from "./verdict.js";
-import { filterBy, knowNames, onChoice, view } from "./view.js";
+import { filterBy, onChoice, view } from "./view.js";
 
 const byId = (id) => document.getElementById(id);
 const filter = byId("filter");
 let news = { about: null, entries: {}, link: "up" };
 
 /** Why the page does not show the present, as `[word, sentences]`; null if it does. */
-function outdated({ entries: { overview }, link }) {
+function outdated({ about, entries: { overview }, link }) {
   const shown = overview?.document
-    ? ` The page shows the cluster as it was at ${moment(overview.readAt)}.`
+    ? ` The page shows the cluster as it was at ${taken(overview.document, about)}.`
     : "";
   if (link === "lost") {
     const ended = "`vipring ui` has ended or does not answer. Start it again, and open the address that it prints.";
     return ["Disconnected", [prose(ended), shown]];
   }
+  // A recording has no updates to miss.
+  if (about?.live === false) return null;
   if (link === "paused") return ["Paused", `Updates pause while this tab is hidden.${shown}`];
   if (overview?.error) {
     const remedy = overview.remedy && ["; ", prose(overview.remedy)];
@@ -53,14 +58,12 @@ function draw() {
   document.body.classList.toggle("outdated", Boolean(old));
   render(byId("source"), about && `${about.source} · ${about.namespace}`);
   render(byId("link"), old ? state("warning", old[0]) : overview && freshness(about, overview));
+  byId("manual").href = manualPage("docs/");
   notice(old?.[1]);
   render(byId("verdict"), verdict(overview, old, progress?.overview));
   byId("panels").hidden = !overview?.speakers.length && !overview?.addresses.length;
   if (!overview) return;
-  knowNames([
-    ...overview.speakers.map((speaker) => speaker.node),
-    ...overview.addresses.flatMap((row) => [row.address, ...row.services]),
-  ]);
+  learn(overview, entries.entrances?.document ?? {});
   render(byId("findings"), findings(overview));
   card("addresses", (overview.addresses.length > 0 || Boolean(view.filter)) && addresses(overview), "address-list");
   card("timeline", overview.speakers.length > 0 && timeline(entries.timeline, overview, progress?.timeline));
@@ -68,23 +71,25 @@ function draw() {
   card("pools", pools(overview));
   card("sessions", sessions(overview));
   details(old?.[1]);
+  if (entries.timeline) restoreScroll();
 }
 
 function freshness(about, overview) {
-  const taken = `${moment(Date.parse(overview.taken) / 1000)} ${zone()}`;
-  return about.live ? [h("span.live", "Live"), h("time", ` ${taken}`)] : state("info", `Recorded ${taken}`);
+  const time = taken(overview, about);
+  return about.live ? [h("span.live", "Live"), h("time", ` ${time}`)] : state("info", `Recorded ${time}`);
 }
 
-filter.addEventListener("input", () => filterBy(filter.value));
+filter.addEventListener("input", () => filterBy(filter.value, { typed: true }));
 document.addEventListener("keydown", (event) => {
   if (view.subject) return;
-  if (event.key === "Escape") filterBy("");
+  if (event.key === "Escape" && view.filter) filterBy("");
   if (event.key === "/" && event.target !== filter && !event.ctrlKey && !event.metaKey) {
     event.preventDefault();
     filter.focus();
   }
 });
 onChoice(draw);
+onEvents(draw);
 draw();
 follow((latest) => {
   news = latest;

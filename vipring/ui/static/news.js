@@ -7,7 +7,7 @@ const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const shown = () =>
   new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
 
-/** Call `changed({about, entries, link})` after each answer. `link` is up, lost or paused; `readAt` is added to entries. */
+/** Call `changed({about, entries, link})` after each answer. `link` is up, lost or paused. */
 export async function follow(changed) {
   let news = { about: null, entries: {} };
   for (;;) {
@@ -15,25 +15,27 @@ export async function follow(changed) {
       changed({ ...news, link: "paused" });
       await shown();
     }
-    const answer = await ask(news.entries);
+    const answer = await askForNews(news.entries);
     news = answer ?? news;
     changed({ ...news, link: answer ? "up" : "lost" });
     if (!answer) await pause(RETRY_MS);
   }
 }
 
-async function ask(known) {
-  const revisions = new URLSearchParams(Object.entries(known).map(([name, entry]) => [name, entry.revision]));
-  let news;
+/** The server's answer, or null if it gives none in time. */
+export async function ask(path, patience = ANSWER_MS) {
   try {
-    const response = await fetch(`news?${revisions}`, { signal: AbortSignal.timeout(ANSWER_MS) });
-    news = await response.json();
+    const response = await fetch(path, { signal: AbortSignal.timeout(patience) });
+    return await response.json();
   } catch {
     return null;
   }
-  for (const [name, entry] of Object.entries(news.entries)) {
+}
+
+async function askForNews(known) {
+  const revisions = new URLSearchParams(Object.entries(known).map(([name, entry]) => [name, entry.revision]));
+  const news = await ask(`news?${revisions}`);
+  for (const [name, entry] of Object.entries(news?.entries ?? {}))
     if (entry.revision === known[name]?.revision) entry.document = known[name].document;
-    entry.readAt = Date.now() / 1000 - entry.age_s;
-  }
   return news;
 }

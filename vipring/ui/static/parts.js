@@ -1,7 +1,7 @@
 // Parts that several sections use.
 
 import { h } from "./dom.js";
-import { choose, filterBy, inspect, view } from "./view.js";
+import { choose, filterBy, inspect, place, view } from "./view.js";
 
 // Each tone has a shape of its own, so that no state depends on colour.
 const ICONS = {
@@ -32,8 +32,14 @@ const MARKED = /(`[^`]+`|"(?:[^"\\]|\\.)*"?|(?<![^\s(])docs(?:\/[\w-]+)+\.md(?:#
 export function prose(text) {
   return text.split(MARKED).map((part, index) => {
     if (index % 2 === 0 || part.startsWith('"')) return part;
-    return part.startsWith("`") ? command(part.slice(1, -1)) : h("a", { href: part, target: "manual" }, part);
+    return part.startsWith("`") ? command(part.slice(1, -1)) : h("a", { href: manualPage(part) }, part);
   });
+}
+
+/** The URL of a page of the manual. It carries the view, to which the manual's header leads back. */
+export function manualPage(reference) {
+  const back = place() && `?${new URLSearchParams({ back: place() })}`;
+  return reference.replace(/(?=#|$)/, () => back);
 }
 
 /** A command wraps between its words, because a break after a hyphen would look like a space. */
@@ -87,8 +93,8 @@ export function paged(name, items, size, id = name) {
 }
 
 /** A paged table. A column is `[heading, cell(item), class]`; narrow screens show the headings beside the cells. */
-export function table(name, items, { label = name, size, key, columns }) {
-  const [shown, pager] = paged(name, items, size, `${name} ${label}`);
+export function table(name, items, { label = name, id = name, size, key, columns }) {
+  const [shown, pager] = paged(name, items, size, id);
   const row = (item) =>
     h(
       "tr",

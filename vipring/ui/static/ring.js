@@ -1,9 +1,10 @@
 // The ring as a picture, and its speakers, controllers and reporters as tables.
 
 import { h } from "./dom.js";
+import { filtered } from "./filter.js";
 import { byName, few, words } from "./format.js";
 import { shape, state, subjectButton, table, title, unwellFirst, word } from "./parts.js";
-import { filtered, inspect, view } from "./view.js";
+import { inspect, view } from "./view.js";
 
 const TONES = {
   ready: "good",

@@ -1,9 +1,9 @@
 // The BGP sessions of all nodes.
 
 import { h } from "./dom.js";
+import { filtered } from "./filter.js";
 import { byName, since } from "./format.js";
 import { empty, filterButton, state, subjectButton, table, title, unwellFirst } from "./parts.js";
-import { filtered } from "./view.js";
 
 const tone = (session) => (session.state === "established" ? "good" : "bad");
 

@@ -1,16 +1,13 @@
 // The owners of each address over time as a chart, and the events as a list.
 
 import { h } from "./dom.js";
-import { byName, clock, duration, few, moment } from "./format.js";
+import { eventList, eventsOf } from "./events.js";
+import { filtered, namesOf } from "./filter.js";
+import { byName, clock, duration, few, interval, moment } from "./format.js";
 import { empty, paged, subjectButton, title } from "./parts.js";
-import { choose, filtered, view } from "./view.js";
+import { PERIODS, choose, view } from "./view.js";
 
-const WINDOWS = [
-  [0, "Auto"],
-  [300, "5 min"],
-  [3600, "1 h"],
-  [86400, "24 h"],
-];
+const CHOICES = { "": "Auto", "5m": "5 min", "1h": "1 h", "24h": "24 h" };
 const SPANS = [30, 60, 120, 300, 900, 1800, 3600];
 const STEPS = [5, 10, 30, 60, 300, 600, 3600, 14400];
 // The colours of nodes, which charts.css has. Large clusters repeat them.
@@ -20,28 +17,24 @@ const NODES_IN_LEGEND = 12;
 const IDLE = { noEndpoints: "no Pods", starting: "starting" };
 
 export function timeline(entry, overview, step) {
-  const choice = ([seconds, text]) =>
-    h(
-      "button",
-      { "aria-pressed": String(view.window === seconds), onclick: () => choose({ window: seconds }) },
-      text,
-    );
+  const choice = ([period, text]) =>
+    h("button", { "aria-pressed": String(view.period === period), onclick: () => choose({ period }) }, text);
   const heading = title(
     "timeline",
     "Timeline",
-    h("div.choices", { role: "group", "aria-label": "Period" }, WINDOWS.map(choice)),
+    h("div.choices", { role: "group", "aria-label": "Period" }, Object.entries(CHOICES).map(choice)),
   );
   const history = entry?.document;
   if (!history) return [heading, empty(step ? `Still ${step} …` : "Asking the speakers for their journals …")];
   if (!history.speakers.length) return null;
-  const start = history.until - (view.window || fitting(history));
+  const start = history.until - (PERIODS[view.period] ?? fitting(history));
   const pools = new Map(overview.addresses.map((row) => [row.address, row.pool]));
   const problems = history.speakers.filter((each) => each.problem).map((each) => each.node);
   return [
     heading,
     entry.stale && empty(`The timeline ends at ${moment(history.until)}.`),
     chart(history, start, pools, overview),
-    events(history, start, pools),
+    events(entry, start, pools, overview),
     problems.length > 0 && h("p.footnote", `No current journal from ${few(problems)}.`),
   ];
 }
@@ -66,12 +59,7 @@ function chart(history, start, pools, overview) {
   const present = overview.speakers.map((speaker) => speaker.node).toSorted(byName);
   const nodes = [...new Set([...present, ...recent.flatMap(owners).toSorted(byName)])];
   const colour = (node) => `colour-${nodes.indexOf(node) % COLOURS}`;
-  const matching = filtered(recent, (lane) => [
-    lane.address,
-    ...lane.services,
-    pools.get(lane.address),
-    ...owners(lane),
-  ]);
+  const matching = filtered(recent, (lane) => [...namesOf(lane), pools.get(lane.address), ...owners(lane)]);
   if (!matching.length)
     return empty(`No layer 2 address ${view.filter ? "matches the filter" : "is on record"} in this period.`);
 
@@ -97,7 +85,7 @@ function chart(history, start, pools, overview) {
     const left = percent(period.start);
     const style = `left:min(${left}%,100% - 4px);width:${percent(period.end) - left}%`;
     const why = history.reasons[period.reason];
-    const when = `${clock(period.start)} to ${clock(period.end)} (${duration(period.end - period.start)})`;
+    const when = `${interval(period.start, period.end)} (${duration(period.end - period.start)})`;
     const told = why ? `${text}, ${when}: ${why}` : `${text}, ${when}`;
     return h(
       `span.period.${kind}`,
@@ -121,7 +109,8 @@ function chart(history, start, pools, overview) {
         h("code", name, mark && [" ", h("span.tag", mark)]),
         existing.length ? h("span.quiet", few(existing, 1)) : h("s.quiet", few(services, 1)),
       ),
-      h("div.track", periods.map(bar)),
+      h("div.track", withGaps(periods, history.unrecorded, start).map(bar)),
+      faults(periods, history.until),
     );
   };
   const key = (kind, text) => h("li", h(`i.${kind}`), text);
@@ -142,6 +131,32 @@ function chart(history, start, pools, overview) {
       key("unknown-owner", "no record"),
     ),
     pager,
+  ];
+}
+
+/** A lane's periods, and the times from `since` on that it leaves blank although no speaker has a record of them. */
+function withGaps(periods, unrecorded, since) {
+  const ends = [since, ...periods.map((period) => period.end)];
+  const blanks = periods.map((period, index) => [ends[index], period.start]).concat([[ends.at(-1), Infinity]]);
+  const gaps = blanks.flatMap(([from, to]) =>
+    unrecorded.map(([start, end]) => ({ start: Math.max(from, start), end: Math.min(to, end), owners: null })),
+  );
+  return [...periods, ...gaps.filter((gap) => gap.end > gap.start)].sort((one, other) => one.start - other.start);
+}
+
+/** A lane's outages in words, because the bar of a short one is too narrow for its text, and for a finger. */
+function faults(periods, now) {
+  const sentence = (what, found) => {
+    if (!found.length) return null;
+    const { start, end } = found.at(-1);
+    const last = `for ${duration(end - start)} ${end < now ? "at" : "so far, since"} ${moment(start)}`;
+    const total = duration(found.reduce((sum, period) => sum + period.end - period.start, 0));
+    const text = found.length > 1 ? `${found.length} times, ${total} in total; last ${last}` : last;
+    return h("small.faults", `${what} ${text}`);
+  };
+  return [
+    sentence("no owner", periods.filter(({ owners }) => owners?.length === 0)),
+    sentence("two owners", periods.filter(({ owners }) => owners?.length > 1)),
   ];
 }
 
@@ -167,16 +182,12 @@ function ticks(start, span, percent) {
   return found;
 }
 
-function events(history, start, pools) {
-  const recent = history.lines.filter((line) => line.at > start).reverse();
-  const matching = filtered(recent, (line) => [...line.names, ...line.names.map((name) => pools.get(name))]);
-  const [lines, pager] = paged("events", matching, 6);
-  const row = ({ at, kind, text, detail, waits }) =>
-    h(
-      "li",
-      { key: text.split(/[:;]/)[0], "data-kind": kind },
-      h("time", moment(at)),
-      h("span", h("span", text), [detail, ...waits].map((line) => line && h("small", line))),
-    );
-  return [h("ol.events", lines.map(row)), pager];
+/** The events that match the filter. If it names addresses, those are the events of these addresses and their owners. */
+function events({ document: history, revision }, start, pools, overview) {
+  const known = view.filter.trim() ? [...history.addresses, ...overview.addresses] : [];
+  const named = filtered(known, (item) => [...namesOf(item), pools.get(item.address)]);
+  const lines =
+    eventsOf([...new Set(named.map((item) => item.address))], revision) ??
+    filtered(history.lines, (line) => [...line.names, ...line.names.map((name) => pools.get(name))]);
+  return eventList(lines.filter((line) => line.at > start));
 }

@@ -1,7 +1,8 @@
 // The verdict and the findings.
 
 import { h } from "./dom.js";
-import { few } from "./format.js";
+import { entrancesOf } from "./filter.js";
+import { few, localised } from "./format.js";
 import { icon, paged, prose, state } from "./parts.js";
 
 const VERDICTS = { well: "good", atRisk: "warning", affected: "bad" };
@@ -27,6 +28,12 @@ export function findings(overview) {
   return shown.length > 0 && h("section", { "aria-label": "Findings" }, h("ul", shown.map((each) => finding(each, "h2"))), pager);
 }
 
+/** A Service behind an ingress controller has no address of its own, so the name alone leads nowhere. */
+function located(service) {
+  const entrances = entrancesOf(service);
+  return entrances ? `${service} (behind ${few(entrances) || "an ingress controller"})` : service;
+}
+
 export function finding({ id, severity, object, cause, remedy, manual, services }, heading) {
   return h(
     `li.finding.${SEVERITIES[severity]}`,
@@ -35,10 +42,10 @@ export function finding({ id, severity, object, cause, remedy, manual, services 
     h(
       "dl",
       h("dt", "Cause"),
-      h("dd", cause),
+      h("dd", localised(cause)),
       h("dt", "Remedy"),
-      h("dd", prose(remedy)),
-      services.length > 0 && [h("dt", "Services"), h("dd", few(services, 6))],
+      h("dd", prose(localised(remedy))),
+      services.length > 0 && [h("dt", "Services"), h("dd", few(services.map(located), 6))],
       h("dt", "Manual"),
       h("dd", prose(manual)),
     ),

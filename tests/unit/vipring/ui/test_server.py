@@ -15,7 +15,6 @@ from vipring.ui import board as boards
 from vipring.ui import server
 from vipring.ui.access import Access
 from vipring.ui.board import About, Board
-from vipring.ui.manualpages import PREFIX
 
 ORIGIN = "http://127.0.0.1:7480"
 
@@ -92,11 +91,16 @@ async def test_other_sites_start_no_poll(http, board, site):
         ("GET", "/page.css", 200),
         ("GET", "/%2e%2e/server.py", 404),
         ("GET", "/docs/internals/ring.md", 200),
-        ("GET", f"{PREFIX}trouble.md", 307),
-        ("GET", f"{PREFIX}missing.md", 404),
+        ("GET", "/docs/trouble.md", 307),
+        ("GET", "/docs/missing.md", 404),
         ("GET", "/docs/figures/ui.png", 200),
         ("GET", "/docs/%2e%2e/README.md", 404),
         ("GET", "/docs/site.css", 404),
+        ("GET", "/docs", 307),
+        ("GET", "/docs/", 200),
+        ("GET", "/manifests/chart/values.yaml", 200),
+        ("GET", "/pyproject.toml", 404),
+        ("GET", "/events?address=198.18.1.7", 200),
         ("POST", "/news", 405),
         ("OPTIONS", "/news", 405),
     ],
@@ -110,7 +114,7 @@ async def test_every_answer_has_the_policy_and_no_cors(http, method, path, statu
 
 
 async def test_a_page_of_the_reference_is_found_without_its_folder(http, access):
-    answer = await http.get(f"{PREFIX}trouble.md", follow_redirects=True)
+    answer = await http.get("/docs/trouble.md", follow_redirects=True)
     assert answer.url.path == f"/{access.key}/docs/reference/trouble.md"
     assert ' id="nodedown"' in answer.text
 
