@@ -1,6 +1,7 @@
 """A lab with a real control plane, whose configuration a test changes and reads back."""
 
 import json
+import re
 import sys
 
 import anyio
@@ -97,11 +98,35 @@ class Cluster:
 
         await until(f"there are not {count} controllers", there, SOON_S)
 
-    async def change(self, *objects):
-        """Apply objects, and wait until the cluster is as the plan said. Returns address and owner."""
+    async def kubectl(self, *words):
+        return await anyio.to_thread.run_sync(
+            Kubectl(self.lab.kubeconfig, self.lab.run_dir, "default"), *words
+        )
+
+    async def shows_loss(self, address, edit, pool):
+        """kubectl, status and the timeline name the edit that has cost web its address. Returns the Event's command."""
+
+        async def warned():
+            lines = (await self.kubectl("describe", "service", "web")).splitlines()
+            warnings = (line for line in lines if line.split()[:2] == ["Warning", "ClearAssignment"])
+            return next(
+                (line for line in warnings if f'IPAddressPool "{pool}"' in line and address in line), None
+            )
+
+        event = await self.lab.wait(warned, SOON_S, "the Warning ClearAssignment")
+        loss = (await self.vipring("timeline", "web"))["losses"][-1]
+        assert (loss["address"], loss["edit"], loss["pool"]) == (address, edit, pool)
+        return re.search("`kubectl (.*)`", event)[1].split()
+
+    async def change(self, *objects, loses=None):
+        """Apply objects, and wait until the cluster is as the plan said. Returns address and owner.
+
+        `loses` is the address that the change takes from web.
+        """
         plan = await self.vipring("plan", "--live", "--overlay", "-", given=objects)
         assert plan["changes"]
-        assert not plan["errors"]
+        expected = [f"Service default/web would lose {loses}"] if loses else []
+        assert [error.partition(":")[0] for error in plan["errors"]] == expected
         (address,) = plan["allocations"]["default/web"]["ips"]
         await self.lab.apply(list(objects))
         await self.owned_by(plan["owners"][address]["node"], address)

@@ -52,7 +52,16 @@ async def test_from_a_config_map_to_resources_and_through_their_changes():
         await lab.api.delete(f"{STATE.path(NAMESPACE)}/controller")
         await cluster.shows(STATE, lambda each: each["result"], ["Valid"] * 4)
 
-        address, owner = await cluster.change(pool(name="old", addresses="198.18.2.0/28"))
+        await cluster.change(pool(name="old", addresses="198.18.2.0/28"), loses=address)
+        command = await cluster.shows_loss(address, "addressRemoved", "old")
+        await lab.apply(pool(name="old", addresses="198.18.1.0/28, 198.18.2.0/28"))
+        await cluster.kubectl(*command)
+        await cluster.web(
+            "lacks its former address",
+            lambda web: address in [entry.ip for entry in web.status.load_balancer.ingress],
+        )
+        await cluster.owned_by(owner, address)
+
         other, heir = (node for node in stage.nodes if node != owner)
         weights = (
             f"{{weight: {weight}, preference: {{matchLabels: {{kubernetes.io/hostname: {node}}}}}}}"
@@ -61,7 +70,7 @@ async def test_from_a_config_map_to_resources_and_through_their_changes():
         preferring = l2(
             f"interfaces: [eth0], preferredNodeSelectors: [{', '.join(weights)}]", "l2advertisement1"
         )
-        assert await cluster.change(preferring) == ("198.18.2.0", other)
+        assert await cluster.change(preferring) == (address, other)
 
         await lab.power_off(other)
         await cluster.owned_by(heir, address)
@@ -114,6 +123,8 @@ async def test_objects_arrive_one_by_one_while_processes_restart():
         )
 
         # The owner's speaker and the controller both start after the pool has gone.
+        planned = await cluster.vipring("plan", "--live", "--delete=ipaddresspool/fixed")
+        assert any(f"would lose {address}" in error for error in planned["errors"])
         await cluster.scale_controllers(0)
         await lab.api.delete(f"{POOL.path(NAMESPACE)}/fixed")
         before = (await stage.speaker_pods())[owner].metadata
@@ -134,6 +145,7 @@ async def test_objects_arrive_one_by_one_while_processes_restart():
         print(f"renumbered {time.monotonic() - began:.1f} s after the controller was started")
         assert time.monotonic() - began > GRACE_S
         await cluster.web("keeps its reservation", lambda each: RESERVED not in each.metadata.annotations)
+        await cluster.shows_loss(address, "poolDeleted", "fixed")
 
         # All pools leave, and theirs returns after both controllers have restarted.
         await cluster.scale_controllers(2)

@@ -27,7 +27,8 @@ from vipring.health.overview import EXIT_STATUS
 from vipring.health.render import show_finding, show_verdict
 from vipring.health.snapshot import Snapshot
 from vipring.history import collect as timeline
-from vipring.history.journals import Journals
+from vipring.history.collectlosses import refreshed
+from vipring.history.journals import Journals, LossRecord
 from vipring.history.merge import merge
 from vipring.kube import bundlefile, lab
 from vipring.kube.client import SourceError, Where
@@ -114,7 +115,8 @@ async def _read_journals(where: Where, opened: Collector, snapshot: Snapshot, pr
         (pod for pod in opened.reporters if pod.metadata.name in answering),
         progress,
     )
-    return reader.journals()
+    losses = await refreshed(LossRecord(), snapshot.leader(), opened.client, where, opened.pods)
+    return replace(reader.journals(), losses=losses)
 
 
 def _with_moves(seen: Inspection, journals: Journals) -> Inspection:

@@ -11,6 +11,7 @@ from typing import Final, Generic, TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from controller.losses import LostAddress
 from reporter.status import ReportStatus
 from speaker.journal.entries import AddressEntry, JournalPage, NodeEntry, Part, UnannouncedEntry
 
@@ -91,8 +92,15 @@ class Replica(msgspec.Struct, frozen=True, kw_only=True):
     problem: str = ""
 
 
+class LossRecord(msgspec.Struct, frozen=True):
+    """The lost addresses that the leading controller lists. Their ages count from the time `asked`."""
+
+    asked: float = 0.0
+    lost: tuple[LostAddress, ...] = ()
+
+
 class Journals(msgspec.Struct, frozen=True, kw_only=True):
-    """All journals and reports collected from speakers and reporters.
+    """All journals and reports collected from speakers, reporters and controllers.
 
     `now` (monotonic) and `wall` (Unix time) are the same moment. `runs` are ordered by node and start. `problems` is
     keyed by node.
@@ -103,6 +111,7 @@ class Journals(msgspec.Struct, frozen=True, kw_only=True):
     runs: tuple[Run, ...] = ()
     problems: dict[str, Problem] = {}
     reporters: tuple[Replica, ...] = ()
+    losses: LossRecord = LossRecord()
 
 
 def first_run(page: JournalPage, sent: float, received: float) -> Run:

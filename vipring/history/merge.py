@@ -1,4 +1,4 @@
-"""Merges the speakers' journals and the reporter's reports into one timeline. Pure."""
+"""Merges the speakers' journals, the reporter's reports and the controller's losses into one timeline. Pure."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from speaker.decide.diagnosis import parse
 from speaker.journal.causes import Cause, in_words, is_outage
 from vipring.history.interruptions import interruptions
 from vipring.history.journals import Journals
+from vipring.history.losses import losses
 from vipring.history.members import departures, member_events, session_events
 from vipring.history.model import AddressHistory, Move, Timeline, Unannounced
 from vipring.history.moves import History
@@ -87,6 +88,7 @@ def merge(journals: Journals, since: float) -> Timeline:
         reporters=reporters,
         resets=tuple(each for each in resets(sources, members, grouped) if each.at >= period.start),
         interruptions=tuple(each for each in interrupted if (each.ended_at or inf) >= period.start),
+        losses=tuple(loss for loss in losses(journals) if (loss.lost_at or inf) >= period.start),
         unannounced=tuple(sorted(unannounced, key=lambda each: each.at)),
     )
 

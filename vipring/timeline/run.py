@@ -7,20 +7,24 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+import anyio
+from msgspec.structs import replace
+
 from cluster.api.client import ApiClient
 from cluster.errors import ClusterError
 from cluster.objects import Service
 from cluster.services.slim import read_service
 from vipring.health import bundle
 from vipring.history.collect import Collector
+from vipring.history.collectlosses import read_losses
 from vipring.history.incidents import show
-from vipring.history.journals import Journals
+from vipring.history.journals import Journals, LossRecord
 from vipring.history.merge import merge
 from vipring.history.model import Timeline
 from vipring.kube import bundlefile
 from vipring.kube.client import SourceError, Where
 from vipring.kube.installation import locate, locate_beside, meanings, service_namespaces
-from vipring.kube.pods import reporters, speakers
+from vipring.kube.pods import controllers, reporters, speakers
 from vipring.terminal import all_or_nothing, console, fail, print_json, progress_line
 from vipring.timeline.select import Window, as_address, of_addresses, select, until
 
@@ -85,17 +89,24 @@ def _print(
 def _collect(where: Where) -> Journals:
     collector = Collector(where)
 
+    record = LossRecord()
+
     async def poll(client: ApiClient) -> None:
+        nonlocal record
         progress("listing the Pods")
         if not (pods := await speakers(client, where.namespace)):
             raise SourceError(
                 f"no speaker in namespace {where.namespace}: without -n, all namespaces are searched"
             )
-        await collector.poll(client, pods, await reporters(client, where.namespace), progress)
+        reporter_pods = await reporters(client, where.namespace)
+        controller_pods = await controllers(client, where.namespace, pods)
+        async with anyio.create_task_group() as tasks:
+            tasks.start_soon(collector.poll, client, pods, reporter_pods, progress)
+            record = await read_losses(client, where, controller_pods)
 
     with progress_line() as progress:
         where.run(poll)
-    return collector.journals()
+    return replace(collector.journals(), losses=record)
 
 
 def _require_one(journals: Journals) -> None:

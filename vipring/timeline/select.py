@@ -60,6 +60,11 @@ def until(timeline: Timeline, end: float) -> Timeline:
             for each in timeline.unannounced
             if each.at <= end
         ),
+        losses=tuple(
+            replace(loss, lost_at=None, replacement=None) if (loss.lost_at or end) > end else loss
+            for loss in timeline.losses
+            if loss.at <= end
+        ),
         interruptions=tuple(_so_far(each, end) for each in timeline.interruptions if each.at <= end),
         unwitnessed=tuple(
             replace(gap, end=min(gap.end, end)) for gap in timeline.unwitnessed if gap.start < end
@@ -91,9 +96,11 @@ def select(timeline: Timeline, name: str, keys: Sequence[str] = ()) -> Timeline 
     if name in nodes or any(name in (move.previous, move.owner) for move in timeline.moves):
         return _of_node(timeline, name)
     known = {key for each in timeline.addresses for key in each.services}
+    known |= {loss.service for loss in timeline.losses}
     key = next((each for each in keys or (name, f"default/{name}") if each in known), None)
     address = as_address(name)
     found = {each.address for each in timeline.addresses if key in each.services or each.address == address}
+    found |= {loss.address for loss in timeline.losses if key == loss.service or address == loss.address}
     return of_addresses(timeline, found) if found else None
 
 
@@ -112,7 +119,10 @@ def of_addresses(timeline: Timeline, addresses: Collection[str]) -> Timeline:
     histories = tuple(each for each in timeline.addresses if each.address in addresses)
     moves = tuple(move for move in timeline.moves if move.address in addresses)
     unannounced = tuple(each for each in timeline.unannounced if each.address in addresses)
-    narrowed = replace(timeline, moves=moves, addresses=histories, unannounced=unannounced)
+    losses = tuple(
+        loss for loss in timeline.losses if loss.address in addresses or loss.replacement in addresses
+    )
+    narrowed = replace(timeline, moves=moves, addresses=histories, unannounced=unannounced, losses=losses)
     nodes = {node for each in histories for period in each.periods for node in period.owners or ()}
     nodes.update(node for move in moves for node in (move.previous, move.owner) if node is not None)
     if not nodes or any(each.reason == Reason.NO_SESSION for each in unannounced):
@@ -131,8 +141,15 @@ def _of_node(timeline: Timeline, node: str) -> Timeline:
     reports = tuple(each for each in timeline.reports if each.node == node)
     resets = tuple(each for each in timeline.resets if node in (each.node, *each.speakers))
     unannounced = tuple(each for each in timeline.unannounced if each.address in moved)
+    losses = tuple(loss for loss in timeline.losses if loss.address in moved)
     narrowed = replace(
-        timeline, moves=moves, addresses=addresses, reports=reports, resets=resets, unannounced=unannounced
+        timeline,
+        moves=moves,
+        addresses=addresses,
+        reports=reports,
+        resets=resets,
+        unannounced=unannounced,
+        losses=losses,
     )
     return _events_of(narrowed, {node})
 

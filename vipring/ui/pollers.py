@@ -8,6 +8,7 @@ from functools import partial
 from typing import Final
 
 import anyio
+import msgspec
 from anyio.abc import TaskGroup
 
 from cluster.api.client import ApiClient
@@ -16,6 +17,8 @@ from vipring.health.collecting.collect import Collector, collector
 from vipring.health.overview import overview
 from vipring.health.snapshot import Snapshot
 from vipring.history.collect import Collector as JournalCollector
+from vipring.history.collectlosses import refreshed
+from vipring.history.journals import LossRecord
 from vipring.history.merge import merge
 from vipring.kube.client import SourceError, Where
 from vipring.ui.board import OVERVIEW, TIMELINE, Board
@@ -50,6 +53,7 @@ class Pollers:
         self._board = board
         self._where = where
         self._journals = JournalCollector(where)
+        self._losses = LossRecord()
         self._had_contact = False
 
     async def run(self) -> None:
@@ -95,10 +99,13 @@ class Pollers:
         progress = partial(self._board.set_progress, TIMELINE)
         while True:
             await self._journals.poll(cluster.client, cluster.pods, cluster.reporters, progress)
-            began = time.process_time()
-            timeline = merge(self._journals.journals(), time.time() - HISTORY_S)
-            self._board.timeline = timeline
             last = self._board.inspector
+            leader = last.snapshot.leader() if last is not None else None
+            self._losses = await refreshed(self._losses, leader, cluster.client, self._where, cluster.pods)
+            began = time.process_time()
+            journals = msgspec.structs.replace(self._journals.journals(), losses=self._losses)
+            timeline = merge(journals, time.time() - HISTORY_S)
+            self._board.timeline = timeline
             known = history(timeline, existing(last.snapshot) if last is not None else None)
             pause_s = self._post(TIMELINE, known, began, max(TIMELINE_S, len(cluster.pods) / JOURNALS_PER_S))
             await anyio.sleep(pause_s)
