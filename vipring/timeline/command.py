@@ -7,9 +7,9 @@ from typing import Annotated, Final
 import typer
 
 from cluster.text import quoted
+from vipring.history.select import Window
 from vipring.kube.client import Where
 from vipring.terminal import Context, EitherNamespace, From, Json, Kubeconfig, examples, fail
-from vipring.timeline.select import Window
 from vipring.times import DURATIONS_ALLOWED, LOCAL_MOMENTS_ALLOWED, duration, local_moment
 
 EXAMPLES: Final = examples(

@@ -21,12 +21,12 @@ from vipring.history.incidents import show
 from vipring.history.journals import Journals, LossRecord
 from vipring.history.merge import merge
 from vipring.history.model import Timeline
+from vipring.history.select import Window, as_address, of_addresses, select, until
 from vipring.kube import bundlefile
 from vipring.kube.client import SourceError, Where
 from vipring.kube.installation import locate, locate_beside, meanings, service_namespaces
 from vipring.kube.pods import controllers, reporters, speakers
 from vipring.terminal import all_or_nothing, console, fail, print_json, progress_line
-from vipring.timeline.select import Window, as_address, of_addresses, select, until
 
 
 def run(

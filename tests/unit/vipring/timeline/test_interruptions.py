@@ -19,8 +19,8 @@ from vipring.history.incidents import incidents
 from vipring.history.journals import Copy, Journals
 from vipring.history.merge import merge
 from vipring.history.model import Silence
+from vipring.history.select import select, until
 from vipring.kube import bundlefile
-from vipring.timeline.select import select, until
 from vipring.ui.documents import history
 
 RECORDED = Path(__file__).with_name("recorded")

@@ -13,9 +13,9 @@ from vipring.history.collectlosses import read_losses
 from vipring.history.incidents import incidents
 from vipring.history.journals import LossRecord
 from vipring.history.merge import merge
+from vipring.history.select import select, until
 from vipring.kube.client import Where
 from vipring.kube.pods import controllers
-from vipring.timeline.select import select, until
 
 WEB = LostAddress(
     service="shop/web",

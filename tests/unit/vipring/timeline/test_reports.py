@@ -19,9 +19,9 @@ from vipring.history.incidents import incidents
 from vipring.history.journals import Replica
 from vipring.history.merge import merge
 from vipring.history.reports import answered
+from vipring.history.select import select, until
 from vipring.kube.client import Where
 from vipring.kube.pods import reporters
-from vipring.timeline.select import select, until
 from vipring.ui.documents import history
 
 
