@@ -108,6 +108,7 @@ async def test_an_outage_is_read_without_a_mouse_as_the_command_prints_it(browse
         await page.get_by_role("button", name="24 h").press("Enter")
         await page.keyboard.press("/")
         await page.keyboard.type("svc/api")
+        await expect(lines).to_have_text(events[::-1])
         await expect(page.locator(".faults")).to_contain_text(f"no owner for {outage} at")
         unrecorded = page.locator(".period").first
         await expect(unrecorded).to_have_attribute(

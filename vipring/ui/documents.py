@@ -13,6 +13,7 @@ from vipring.health.overview import Overview
 from vipring.health.snapshot import Snapshot
 from vipring.history.incidents import Incident, incidents
 from vipring.history.model import AddressHistory, JournalSource, Timeline
+from vipring.history.select import of_addresses, select
 
 HISTORY_S: Final = 86400.0
 """The longest period that the web page's timeline chart can show."""
@@ -91,14 +92,14 @@ def history(timeline: Timeline, services: Collection[str] | None = None) -> Hist
 
 
 def address_events(timeline: Timeline | None, addresses: Collection[str]) -> tuple[TimelineRow, ...]:
-    """Return the lines of the timeline that name one of these addresses."""
-    lines = _lines(timeline) if timeline is not None else ()
-    return tuple(line for line in lines if not line.names.isdisjoint(addresses))
+    """Return the lines that `vipring timeline` prints for these addresses."""
+    return _lines(of_addresses(timeline, addresses)) if timeline is not None else ()
 
 
 def node_events(timeline: Timeline | None, node: str) -> tuple[TimelineRow, ...]:
-    """Return the lines of the timeline that name this node."""
-    return address_events(timeline, [node])
+    """Return the lines that `vipring timeline` prints for this node."""
+    selected = select(timeline, node) if timeline is not None else None
+    return _lines(selected) if selected is not None else ()
 
 
 def entrances(snapshot: Snapshot) -> dict[str, list[str]]:

@@ -85,7 +85,8 @@ async def test_the_page_shows_it_within_two_seconds_and_it_is_the_only_death(lab
         await page.screenshot(path=Path(directory, "ui.png"), full_page=True, clip=above)
     await lane.get_by_role("button", name=WEB).press("Enter")
     events = page.get_by_role("dialog").locator(".events")
-    await expect(events).to_contain_text(f"moved from {owner} to ")
+    await expect(events).to_contain_text(f"{WEB} (default/web) moved from {owner} to {heir}")
+    await expect(events).to_contain_text(f"{owner}: declared dead")
     await page.go_back()
     await expect(page.get_by_role("dialog")).to_be_hidden()
     assert await declared_dead(lab, cut.others, served_since) == {owner}
