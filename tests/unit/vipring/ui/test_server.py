@@ -15,6 +15,7 @@ from vipring.ui import board as boards
 from vipring.ui import server
 from vipring.ui.access import Access
 from vipring.ui.board import About, Board
+from vipring.ui.manualpages import CONTENTS
 
 ORIGIN = "http://127.0.0.1:7480"
 
@@ -65,7 +66,7 @@ async def test_other_hosts_are_refused_and_start_no_poll(http, board, host, path
     assert not await returns(board.wanted)
 
 
-@pytest.mark.parametrize("path", ["", "/", "/main.js", "/news", "/details?node=n1", "/docs/trouble.md"])
+@pytest.mark.parametrize("path", ["", "/", "/main.js", "/news", "/details?node=n1", f"/{CONTENTS}trouble.md"])
 @pytest.mark.parametrize("guess", ["", "/", f"/{Access().key}", "/%C3%BC%FF"])
 async def test_nothing_is_served_without_the_key_of_this_run(http, board, access, guess, path):
     answer = await http.get(ORIGIN + guess + path)
@@ -91,8 +92,8 @@ async def test_other_sites_start_no_poll(http, board, site):
         ("GET", "/page.css", 200),
         ("GET", "/%2e%2e/server.py", 404),
         ("GET", "/docs/internals/ring.md", 200),
-        ("GET", "/docs/trouble.md", 307),
-        ("GET", "/docs/missing.md", 404),
+        ("GET", f"/{CONTENTS}trouble.md", 307),
+        ("GET", f"/{CONTENTS}missing.md", 404),
         ("GET", "/docs/figures/ui.png", 200),
         ("GET", "/docs/%2e%2e/README.md", 404),
         ("GET", "/docs/site.css", 404),
@@ -114,7 +115,7 @@ async def test_every_answer_has_the_policy_and_no_cors(http, method, path, statu
 
 
 async def test_a_page_of_the_reference_is_found_without_its_folder(http, access):
-    answer = await http.get("/docs/trouble.md", follow_redirects=True)
+    answer = await http.get(f"/{CONTENTS}trouble.md", follow_redirects=True)
     assert answer.url.path == f"/{access.key}/docs/reference/trouble.md"
     assert ' id="nodedown"' in answer.text
 
