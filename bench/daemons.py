@@ -6,10 +6,14 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from ipaddress import IPv4Address
 from pathlib import Path
+from typing import Final
 
 from bench.objects import LABELS
 from chaos import install
 from chaos.stage import STATUS_PORT
+
+WITHOUT_LOGIN: Final = {"VIPRING_STATUS_FROM": "0.0.0.0/0,::/0"}
+"""Lets everybody read a process's pages. No kubelet tells it its Pod's UID, so nobody could log in."""
 
 
 def spawn(
@@ -49,6 +53,7 @@ def speaker_environment(node: str, address: str | IPv4Address, secret: Path) -> 
         "METALLB_ML_LABELS": ",".join(f"{key}={value}" for key, value in LABELS.items()),
         "METALLB_ML_SECRET_KEY_PATH": str(secret),
         "VIPRING_QUICK_TAKEOVER": "true",
+        **WITHOUT_LOGIN,
     }
 
 

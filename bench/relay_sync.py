@@ -20,13 +20,13 @@ import msgspec
 
 from bench import relay_sync_client, relay_web
 from bench.limits import Limit
-from chaos import install, planned_owners
+from chaos import planned_owners
 from chaos.errors import ChaosError
 from chaos.instruments import backend
 from chaos.lab.plan import CLIENT
 from chaos.lab.tools import run_tool
 from chaos.relay.site import LOCAL, WITHIN_S, Site, pod_object
-from chaos.stage import STATUS_PORT
+from chaos.stage import read_page
 from cluster.objects import EndpointSlice, Service
 
 LATER_S: Final = 0.2
@@ -202,8 +202,7 @@ async def _change(site: Site, port: int) -> dict[str, float]:
 async def _lists(site: Site) -> dict[str, tuple[ClientList, ...]]:
     found = {}
     for node, pod in (await site.stage.speaker_pods()).items():
-        path = f"/api/v1/namespaces/{install.NAMESPACE}/pods/{pod.metadata.name}:{STATUS_PORT}/proxy/status"
-        found[node] = (await site.lab.api.get(path, _Status)).relay.client_lists
+        found[node] = msgspec.json.decode(await read_page(site.lab, pod), type=_Status).relay.client_lists
     return found
 
 

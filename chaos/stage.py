@@ -30,6 +30,13 @@ _POLL_S: Final = 0.25
 Say = Callable[[str], None]
 
 
+async def read_page(lab: Lab, pod: Pod, page: str = "status", **params: str) -> bytes:
+    """Read a page of one of vipring's Pods through the API server, with the login. Raises ClusterError."""
+    metadata = pod.metadata
+    path = f"/api/v1/namespaces/{metadata.namespace}/pods/{metadata.name}:{STATUS_PORT}/proxy/{page}"
+    return await lab.api.raw("GET", path, uid=metadata.uid, **params)
+
+
 async def until(what: str, condition: Callable[[], Awaitable[bool]], seconds: float) -> None:
     """Ask every 0.25 s until the condition holds. Raises ChaosError naming `what` when it does not in time.
 
@@ -144,8 +151,7 @@ class Stage:
         return await self._status(pod)
 
     async def _status(self, pod: Pod) -> SpeakerStatus:
-        path = f"/api/v1/namespaces/{install.NAMESPACE}/pods/{pod.metadata.name}:{STATUS_PORT}/proxy/status"
-        return decode(await self.lab.api.raw("GET", path))
+        return decode(await read_page(self.lab, pod))
 
     async def statuses(self, nodes: Iterable[str]) -> dict[str, SpeakerStatus]:
         """`/status` of the speakers on these nodes. Raises ClusterError when one does not answer."""

@@ -339,8 +339,6 @@ spec:
         istio.io/dataplane-mode: none
       annotations:
         linkerd.io/inject: disabled
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "7472"
     spec:
       serviceAccountName: reporter
       # The replicas share a node only if no other is usable. A required anti-affinity would leave one of them pending there.
@@ -374,6 +372,8 @@ spec:
         env:
         - name: METALLB_NODE_NAME
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+        - name: VIPRING_POD_UID
+          valueFrom: {fieldRef: {fieldPath: metadata.uid}}
         - name: METALLB_POD_NAME
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         - name: METALLB_ML_LABELS

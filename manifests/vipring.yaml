@@ -247,9 +247,6 @@ spec:
   template:
     metadata:
       labels: {app: metallb, component: speaker}
-      annotations:
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "7472"
     spec:
       serviceAccountName: speaker
       hostNetwork: true
@@ -270,6 +267,9 @@ spec:
         env:
         - name: METALLB_NODE_NAME
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+        # The login of the HTTP port (docs/reference/http.md).
+        - name: VIPRING_POD_UID
+          valueFrom: {fieldRef: {fieldPath: metadata.uid}}
         - name: METALLB_HOST
           valueFrom: {fieldRef: {fieldPath: status.hostIP}}
         - name: METALLB_ML_BIND_ADDR
@@ -345,9 +345,6 @@ spec:
   template:
     metadata:
       labels: {app: metallb, component: controller}
-      annotations:
-        prometheus.io/scrape: "true"
-        prometheus.io/port: "7472"
     spec:
       serviceAccountName: controller
       # Preferred, not required: a cluster of one node runs both. An anti-affinity would also count Pods that are ending.
@@ -374,6 +371,9 @@ spec:
         image: registry.invalid/vipring:v0.11.0
         imagePullPolicy: IfNotPresent
         args: [controller, --port=7472, --config=config, --require-lease]
+        env:
+        - name: VIPRING_POD_UID
+          valueFrom: {fieldRef: {fieldPath: metadata.uid}}
         ports:
         - {name: monitoring, containerPort: 7472}
         startupProbe:

@@ -181,6 +181,10 @@ class ClusterView:
         found = (self.nodes.get(name) for name in self._speakers.values())
         return {node.metadata.name: node.address for node in found if node is not None and node.address}
 
+    def speaker_uids(self, node: str) -> list[str]:
+        """The UIDs of a node's speaker Pods. An update can leave two for a moment."""
+        return [uid for uid, name in self._speakers.items() if name == node]
+
     def ready_since(self, node: str) -> str | None:
         """Since when Kubernetes calls a node ready; None if it does not, or knows no such node."""
         return self.nodes[node].ready_since if node in self.nodes else None

@@ -14,7 +14,7 @@ from speaker.announcer import (
     NotReady,
 )
 from speaker.decide.anycast import Alike
-from speaker.decide.diagnosis import Diagnosis, is_unserved
+from speaker.decide.diagnosis import is_unserved
 from speaker.decide.protocols import ANYCAST
 from speaker.decide.spreading import planned_shares
 from speaker.readiness import sentence
@@ -56,8 +56,6 @@ class StatusPage:
     def __init__(self, state: SpeakerState, params: Mapping[str, str]) -> None:
         self._state = state
         self._view, self._key = _view_and_service(params)
-        self.looked_up: Diagnosis | None = None
-        """The diagnosis of the requested Service, if it is not watched and had to be fetched from the API server."""
         self._past_limits: dict[str, tuple[str, ...]] = {}
         self._vips: list[VipStatus] = []
         self._routes: list[RouteStatus] = []
@@ -174,9 +172,7 @@ class StatusPage:
             config=config_status(state),
             api=api_status(state),
             responder=ResponderStatus(),
-            service=service_diagnosis(self.looked_up or decider.diagnose(self._key))
-            if self._key is not None
-            else None,
+            service=service_diagnosis(decider.diagnose(self._key)) if self._key is not None else None,
             maintenance=decider.in_maintenance(),
             cordoned=decider.election.cordoned(state.node),
             routes=tuple(self._routes),
@@ -200,12 +196,6 @@ class StatusPage:
             spread=tuple(self._spread_statuses(document)),
             unprotected=tuple(self._unprotected_statuses(document)),
         )
-
-
-def unwatched_service(state: SpeakerState, params: Mapping[str, str]) -> str | None:
-    """Return the key of the Service that a /status query names, if the speaker has not cached it. Else None."""
-    _, key = _view_and_service(params)
-    return None if key in state.decider.services else key
 
 
 def _view_and_service(params: Mapping[str, str]) -> tuple[str, str | None]:

@@ -153,7 +153,12 @@ class Site:
             name = f"controller-{node}"
             self.call("POST", _PODS, objects.pod(name, node, deployment))
             self._report(name, str(host.address), ready=True)
-            self.spawn(host.name, name, [*VIPRING, "controller", f"--pod-name={name}", *flags])
+            self.spawn(
+                host.name,
+                name,
+                [*VIPRING, "controller", f"--pod-name={name}", *flags],
+                **daemons.WITHOUT_LOGIN,
+            )
         self._report_counts(
             _CONTROLLERS, ("replicas", "readyReplicas", "availableReplicas", "updatedReplicas"), 2
         )

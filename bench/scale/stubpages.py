@@ -76,6 +76,8 @@ class Pages:
 
     async def _response(self, address: str, query: str) -> bytes:
         """The stub's answer to a query. The real speaker's answer is cached until `refresh`."""
+        # Each stub has its own login, which must not cause a request of its own.
+        query = str(httpx2.URL(query).copy_remove_param("uid"))
         if query not in self._answers:
             self._answers[query] = asyncio.create_task(self._client.get(query))
         real = await self._answers[query]

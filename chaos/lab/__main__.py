@@ -173,7 +173,7 @@ async def install_vipring(lab: Lab) -> None:
     async def answer() -> bool:
         pods = await _speakers(lab)
         for pod in pods:
-            await lab.api.raw("GET", status_path(pod))
+            await lab.api.raw("GET", status_path(pod), uid=pod.metadata.uid)
         return len(pods) == len(lab.nodes)
 
     await lab.wait(answer, _READY_WITHIN_S, "a speaker on every node")

@@ -14,7 +14,7 @@ import msgspec
 from chaos.soak import processes, rules
 from chaos.soak.objects import SPARED, SYSTEM
 from chaos.soak.site import Site
-from chaos.stage import STATUS_PORT
+from chaos.stage import read_page
 
 MOST_GROWTH_KB: Final = 1000
 _WINDOW: Final = 5
@@ -59,15 +59,15 @@ class _JournalPart(msgspec.Struct):
 
 
 async def _journal_bytes(site: Site) -> int:
-    pod = (await site.stage.speaker_pods())[SPARED].metadata.name
-    path = f"/api/v1/{SYSTEM}/pods/{pod}:{STATUS_PORT}/proxy/journal"
+    pod = (await site.stage.speaker_pods())[SPARED]
     size = 0
     for log in _JOURNAL_LOGS:
         start = 0
         more = True
         while more:
             wanted = dict.fromkeys(_JOURNAL_LOGS, "off") | {log: str(start)}
-            page = await site.lab.api.get(path, dict[str, msgspec.Raw], **wanted)
+            body = await read_page(site.lab, pod, "journal", **wanted)
+            page = msgspec.json.decode(body, type=dict[str, msgspec.Raw])
             part = msgspec.json.decode(page[log], type=_JournalPart)
             size += sum(len(entry) + 1 for entry in part.entries)
             start = part.first + len(part.entries)

@@ -19,7 +19,7 @@ from chaos.soak import rules
 from chaos.soak.client import Connect, Resolve, Target
 from chaos.soak.objects import FLOATING, NODES, RESOURCES, SYSTEM, is_routed
 from chaos.soak.site import Site, source_through
-from chaos.stage import STATUS_PORT
+from chaos.stage import read_page
 from chaos.status import SpeakerStatus
 from cluster.errors import ClusterError
 from cluster.objects import EndpointSlice, Service
@@ -153,10 +153,8 @@ async def reports(site: Site, view: View) -> AsyncIterator[str]:
         yield f"ServiceL2Status: {list(found - wanted)} are too many, and {list(wanted - found)} missing"
     announced = set()
     for node, pod in (await site.stage.speaker_pods()).items():
-        path = f"/api/v1/{SYSTEM}/pods/{pod.metadata.name}:{STATUS_PORT}/proxy/metrics"
-        for line in re.findall(
-            r"metallb_speaker_announced\{.*", (await site.lab.api.raw("GET", path)).decode()
-        ):
+        metrics = await read_page(site.lab, pod, "metrics")
+        for line in re.findall(r"metallb_speaker_announced\{.*", metrics.decode()):
             labels = dict(re.findall(r'(\w+)="(.*?)"', line))
             if labels["protocol"] == "layer2":
                 announced.add((labels["service"], labels["ip"], node))

@@ -11,9 +11,8 @@ from typing import Final, NamedTuple
 import anyio
 from prometheus_client.parser import text_string_to_metric_families
 
-from chaos import install
 from chaos.errors import ChaosError
-from chaos.stage import STATUS_PORT
+from chaos.stage import read_page
 from chaos.website.site import Site
 
 METRIC: Final = "vipring_relay_reset_connections"
@@ -45,8 +44,7 @@ async def resets(site: Site, nodes: Iterable[str]) -> dict[Series, int]:
     found: dict[Series, int] = {}
     for node in nodes:
         pod = pods[node].metadata.name
-        path = f"/api/v1/namespaces/{install.NAMESPACE}/pods/{pod}:{STATUS_PORT}/proxy/metrics"
-        counters = parse((await site.lab.api.raw("GET", path)).decode())
+        counters = parse((await read_page(site.lab, pods[node], "metrics")).decode())
         found |= {Series(node, pod, target): count for target, count in counters.items()}
     return found
 

@@ -28,7 +28,7 @@ from chaos.lab.settings import LabSettings
 from chaos.lab.tools import run_tool
 from chaos.routed import Routing, Way
 from chaos.scenarios.acts.pods import renew_speakers, rolled
-from chaos.stage import STATUS_PORT, Stage, until
+from chaos.stage import Stage, read_page, until
 from chaos.website import objects
 from chaos.website.objects import APP, BACK, CALLER, CLUSTER, FRONT, LOCAL, SITES, TRAEFIK
 from cluster.objects import Pod
@@ -254,8 +254,7 @@ class Site:
         for pod in pods:
             if not pod.status.pod_ip:
                 return f"{pod.metadata.name} has no address"
-            path = f"{_OUR_PODS}/{pod.metadata.name}:{STATUS_PORT}/proxy/status"
-            status = await self.lab.api.get(path, _ReporterStatus)
+            status = msgspec.json.decode(await read_page(self.lab, pod), type=_ReporterStatus)
             if not status.ready or status.obstacles or any(status.marked.values()):
                 return f"the reporter on {pod.spec.node_name} says {msgspec.json.encode(status).decode()}"
         return ""

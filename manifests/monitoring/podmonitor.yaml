@@ -12,3 +12,6 @@ spec:
     matchLabels: {app: metallb}
   podMetricsEndpoints:
   - port: monitoring
+    # The login: each Pod asks for its own UID.
+    relabelings:
+    - {action: replace, sourceLabels: [__meta_kubernetes_pod_uid], targetLabel: __param_uid}

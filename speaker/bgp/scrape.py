@@ -18,10 +18,11 @@ from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import BGP_STATUS
 from cluster.config.resources.statuses import BgpStatus
 from cluster.errors import ClusterError
-from cluster.objects import Object
+from cluster.objects import Object, Pod
 from speaker.bgp.names import ESTABLISHED
 from speaker.bgp.readiness import OtherSession
 from speaker.nodelabel import node_label
+from speaker.ring.compatibility import speaker_of
 from speaker.status import BRIEF, PeerStatus
 
 AT_ONCE: Final = 16
@@ -57,14 +58,23 @@ def _sessions_in_status(node: str, status: bytes) -> list[OtherSession]:
 
 
 class SessionScraper:
-    """Scrapes other speakers on their HTTP `port`. `silent` has the nodes that did not answer the last scrape."""
+    """Scrapes other speakers on their HTTP `port`, and logs in with the UIDs of their Pods in `namespace`.
 
-    def __init__(self, client: ApiClient, *, namespace: str, port: int) -> None:
+    `pods_on` returns the watched speaker Pods of a node. `silent` has the nodes whose sessions the last scrape did not
+    get, and `refused` those of them whose speaker denied the request.
+    """
+
+    def __init__(
+        self, client: ApiClient, *, namespace: str, port: int, pods_on: Callable[[str], Sequence[Pod]]
+    ) -> None:
         self._client = client
         self._namespace = namespace
+        self._pods_on = pods_on
         self.port = port
         self.silent: list[str] = []
+        self.refused: list[str] = []
         self._without_metrics: set[str] = set()
+        self._listed_uids: dict[str, list[str]] = {}
 
     async def scrape_until(
         self, hosts: Mapping[str, str], wanted: Callable[[OtherSession], object]
@@ -74,8 +84,11 @@ class SessionScraper:
         `hosts` maps each node to its address, which is empty if unknown.
         """
         self.silent = []
+        self.refused = []
         self._without_metrics = set()
         nodes = list(hosts)
+        if not all(map(self._pods_on, nodes)):
+            await self._list_uids()
         for first in range(0, len(nodes), AT_ONCE):
             batch = nodes[first : first + AT_ONCE]
             answers: dict[str, list[OtherSession]] = {}
@@ -96,6 +109,14 @@ class SessionScraper:
                 return found
         return None
 
+    async def _list_uids(self) -> None:
+        """List the speakers' Pods, which are not watched without a ring. After an error, the last list stays."""
+        with suppress(ClusterError), anyio.move_on_after(TIMEOUT_S):
+            pods, _ = await self._client.list(f"/api/v1/namespaces/{self._namespace}/pods", Pod)
+            self._listed_uids = {}
+            for pod in filter(speaker_of, pods):
+                self._listed_uids.setdefault(pod.spec.node_name, []).append(pod.metadata.uid)
+
     async def _scrape(
         self, http: httpx2.AsyncClient, node: str, host: str, answers: dict[str, list[OtherSession]]
     ) -> None:
@@ -105,25 +126,30 @@ class SessionScraper:
             suppress(httpx2.HTTPError, httpx2.InvalidURL, msgspec.DecodeError),
             anyio.move_on_after(TIMEOUT_S),
         ):
-            if (metrics := await self._page(http, host, "/metrics")) is not None:
+            if (metrics := await self._page(http, node, host, "/metrics")) is not None:
                 answers[node] = sessions_in(node, metrics.decode(errors="replace"))
-            elif (status := await self._page(http, host, f"/status?view={BRIEF}")) is not None:
+            elif (status := await self._page(http, node, host, "/status", view=BRIEF)) is not None:
                 # /metrics returned 404, so that speaker runs with --plain-metrics=false. Take its BGP sessions from
                 # /status. The Services that it advertises must be read from its ServiceBGPStatus objects.
                 answers[node] = _sessions_in_status(node, status)
                 self._without_metrics.add(node)
 
-    async def _page(self, http: httpx2.AsyncClient, host: str, target: str) -> bytes | None:
+    async def _page(
+        self, http: httpx2.AsyncClient, node: str, host: str, path: str, **params: str
+    ) -> bytes | None:
         """GET a page from a speaker, and return its body, or None on a 404. Raises httpx2's errors."""
         page = bytearray()
-        url = httpx2.URL(scheme="http", host=host, port=self.port, raw_path=target.encode())
+        uids = [pod.metadata.uid for pod in self._pods_on(node)] or self._listed_uids.get(node, [])
+        url = httpx2.URL(scheme="http", host=host, port=self.port, path=path, params={**params, "uid": uids})
         async with http.stream("GET", url, headers={"Accept-Encoding": "identity"}) as response:
             if response.status_code == httpx2.codes.NOT_FOUND:
                 return None
+            if response.status_code == httpx2.codes.FORBIDDEN:
+                self.refused.append(node)
             async for chunk in response.raise_for_status().aiter_raw():
                 page += chunk
                 if len(page) > _LONGEST_PAGE:
-                    raise httpx2.DecodingError(f"{target} is too long")
+                    raise httpx2.DecodingError(f"{path} is too long")
         return bytes(page)
 
     async def _reported(self, nodes: Sequence[str]) -> list[OtherSession]:

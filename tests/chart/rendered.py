@@ -70,7 +70,7 @@ FIELDS = {"spec.nodeName": "n1", "status.hostIP": "198.18.0.1", "status.podIP": 
 
 def speaker_options(found: dict[str, dict]) -> SpeakerOptions:
     """What the speaker makes of its arguments and variables."""
-    fields = FIELDS | {"metadata.namespace": NAMESPACE}
+    fields = FIELDS | {"metadata.namespace": NAMESPACE, "metadata.uid": "uid"}
     speaker = container(found, "speaker")
     variables = {
         each["name"]: each.get("value") or fields[each["valueFrom"]["fieldRef"]["fieldPath"]]

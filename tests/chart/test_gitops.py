@@ -78,7 +78,9 @@ def test_the_hook_accepts_unchanged_values_where_a_node_has_the_exclude_label(
     helm: Helm, chart: Path, minor: int
 ) -> None:
     move = hook(helm, chart, Installation(minor, helm=True), {})
-    assert (move.refusals, move.notes) == ([], [])
+    assert move.refusals == []
+    # Without `lookup`, the chart cannot see that MetalLB's metrics were open.
+    assert ["prometheus.plainMetrics=true" in note for note in move.notes] == [True] * (minor < 16)
 
 
 @pytest.mark.parametrize(
@@ -89,7 +91,9 @@ def test_the_hook_accepts_unchanged_values_where_a_node_has_the_exclude_label(
 def test_the_hook_refuses_where_owners_would_change_and_names_a_misspelt_key(
     helm: Helm, chart: Path, metallb: Installation
 ) -> None:
-    move = hook(helm, chart, metallb, {"speaker": {"ignoreExcludeLb": True}})
+    move = hook(
+        helm, chart, metallb, {"speaker": {"ignoreExcludeLb": True}, "prometheus": {"plainMetrics": True}}
+    )
     (refusal,) = move.refusals
     assert "set speaker.ignoreExcludeLB=true" in refusal
     assert move.notes == ["the chart ignores these values: speaker.ignoreExcludeLb"]

@@ -3,9 +3,11 @@
 import shutil
 
 import pytest
+import yaml
 
 from chaos import released
 from tests.chart.helm import BEFORE, CHART, container, pod, workload
+from tests.chart.test_values import notes
 from vipring.daemon import flags
 from vipring.daemon.secureflags import SecureOptions
 
@@ -72,6 +74,14 @@ def test_the_values_of_an_earlier_release_open_it_with_flags_that_its_image_know
     assert container(new, "controller")["args"] == container(old, "controller")["args"]
 
 
+def test_the_notes_name_what_closes_the_metrics_that_reused_values_keep_open(helm):
+    reused = yaml.safe_load((released.sources(released.LATEST) / "manifests/chart/values.yaml").read_text())
+    assert "set prometheus.plainMetrics=false and prometheus.secureMetricsPort=0" in notes(helm, reused)
+    reused["prometheus"] |= {"plainMetrics": False, "secureMetricsPort": 0}
+    assert "plainMetrics" not in notes(helm, reused)
+    assert served(helm.render(reused), "speaker") == flags.ProcessOptions()
+
+
 def test_metallbs_tls_values_reach_the_processes(helm):
     tls = {"minVersion": "VersionTLS12", "cipherSuites": "A,B", "curvePreferences": 23}
     tls |= {f"{part}MetricsTLSSecret": f"of-{part}" for part in PARTS}
@@ -93,6 +103,37 @@ def test_metallbs_tls_values_reach_the_processes(helm):
             name for rule in found[f"ClusterRole/metallb:{part}"]["rules"] for name in rule["resources"]
         ]
         assert {"tokenreviews", "subjectaccessreviews"} <= set(granted)
+
+
+MONITOR = {"podMonitor": {"enabled": True}, "rbacPrometheus": False}
+SCRAPE = {"prometheus.io/scrape": "true"}
+
+
+@pytest.mark.parametrize(
+    ("values", "is_open"),
+    [
+        ({}, False),
+        ({"prometheus": MONITOR}, False),
+        ({"prometheus": {"plainMetrics": True}}, True),
+        ({"prometheus": {"scrapeAnnotations": True}}, True),
+        ({"speaker": {"podAnnotations": SCRAPE}}, True),
+        ({"prometheus": MONITOR, "rbac": {"create": False}}, True),
+        ({"prometheus": MONITOR | {"plainMetrics": False}, "rbac": {"create": False}}, False),
+        ({"prometheus": {"scrapeAnnotations": True, "plainMetrics": False, "secureMetricsPort": 0}}, False),
+    ],
+    ids=str,
+)
+def test_the_metrics_are_open_only_on_request(helm, values, is_open):
+    found = helm.render(values | {"reporter": {"enabled": True}})
+    for part in PARTS:
+        assert served(found, part) == flags.ProcessOptions(open_metrics=is_open)
+
+
+def test_annotations_for_https_open_nothing(helm, metallb):
+    annotations = SCRAPE | {"prometheus.io/scheme": "https", "prometheus.io/port": "9120"}
+    found = helm.render({"speaker": {"podAnnotations": annotations}}, chart=metallb)
+    assert not served(found, "speaker").open_metrics
+    assert workload(found, "speaker")["spec"]["template"]["metadata"]["annotations"] == annotations
 
 
 @pytest.mark.parametrize("monitor", ["podMonitor", "serviceMonitor"])
@@ -129,7 +170,6 @@ def test_one_value_moves_the_monitors_to_the_login(helm, monitor):
         ({"metricsPort": 0, "podMonitor": {"enabled": True}}, "a monitor has nothing to scrape"),
         ({"secureMetricsPort": 7472}, "7472 is also prometheus.metricsPort"),
         ({"secureMetricsPort": 7946}, "7946 is also prometheus.secureMetricsPort"),
-        ({"secureMetricsPort": 0, "plainMetrics": False}, "no port would have the metrics"),
     ],
     ids=str,
 )

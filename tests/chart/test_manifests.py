@@ -13,7 +13,6 @@ from vipring.migrate.workloads import Workload, convert_and_note
 PARTS = ("speaker", "controller")
 PLAIN = objects((MANIFESTS / "vipring.yaml").read_text())
 LIKE_PLAIN = {
-    "prometheus": {"scrapeAnnotations": True},
     "speaker": {"logLevel": "", "secretName": "memberlist", "serviceAccount": {"name": "speaker"}},
     "controller": {"logLevel": "", "serviceAccount": {"name": "controller"}},
 }

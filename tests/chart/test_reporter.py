@@ -3,6 +3,7 @@
 import shutil
 
 import pytest
+import yaml
 
 from chaos import released
 from reporter.marks import LABEL, POLICY_PREFIX
@@ -23,9 +24,7 @@ def on(**values):
 @pytest.fixture(scope="module")
 def like_plain(helm):
     values = on(logLevel="", serviceAccount={"name": "reporter"})
-    return helm.render(
-        values | {"fullnameOverride": "metallb-system", "prometheus": {"scrapeAnnotations": True}}
-    )
+    return helm.render(values | {"fullnameOverride": "metallb-system"})
 
 
 def test_the_deployment_and_the_rights_are_those_of_the_manifest(like_plain):
@@ -129,7 +128,10 @@ def test_the_defaults_of_an_earlier_release_change_nothing(each_helm, tmp_path, 
     # This is what `helm upgrade --reuse-values` does.
     chart = shutil.copytree(CHART, tmp_path / "chart")
     shutil.copy(released.sources(release) / "manifests/chart/values.yaml", chart)
-    assert each_helm.render(values, chart=chart) == each_helm.render(values)
+    # The one exception is the former default of open metrics. Helm's notes name it.
+    reused = yaml.safe_load((chart / "values.yaml").read_text())["prometheus"].get("plainMetrics")
+    today = values | {"prometheus": {"plainMetrics": reused}}
+    assert each_helm.render(values, chart=chart) == each_helm.render(today)
 
 
 def test_the_values_reach_its_pods(helm):

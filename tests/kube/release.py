@@ -8,6 +8,7 @@ from tests.contract.kubectl import Kubectl
 from tests.kube import metallb_chart
 from tests.kube.nodeless import CONFIGURATION, DEADLINE_S, identity
 from tests.unit.vipring.migrate.installations import Installation
+from vipring.daemon.poduid import UID_VARIABLE
 from vipring.daemon.secureflags import SECURE_PORT_VARIABLE
 from vipring.kube.objects import CRD, REVISION, WEBHOOKS, bare, ref_of
 
@@ -78,6 +79,10 @@ class Release:
                 template = after[name]["spec"]["template"]
                 template["metadata"]["labels"].pop(REVISION, None)
                 program = template["spec"]["containers"][0]
-                program["env"] = [entry for entry in program["env"] if entry["name"] != SECURE_PORT_VARIABLE]
+                program["env"] = [
+                    entry
+                    for entry in program["env"]
+                    if entry["name"] not in (SECURE_PORT_VARIABLE, UID_VARIABLE)
+                ]
         for name, tree in before.items():
             assert after.get(name) == tree, f"{name}: {json.dumps(after.get(name))} was {json.dumps(tree)}"

@@ -13,9 +13,10 @@ from chaos.lab.kubernetes.audit import AuditLog
 from chaos.lab.kubernetes.plane import HOUSEKEEPING, ControlPlane
 from chaos.lab.lab import Lab
 from chaos.lab.settings import LabSettings
-from tests.chart.helm import CHART, MANIFESTS, NAMESPACE, VERSIONS, Helm, hook_job, objects
+from tests.chart.helm import CHART, MANIFESTS, VERSIONS, Helm, hook_job, objects
 from tests.contract.kubectl import Kubectl
 from tests.kube.metallb_chart import crd, sync
+from tests.lab.support.strangers import assert_nothing_leaks
 from tests.unit.vipring.migrate.installations import thing
 
 NUMBERS = itertools.count()
@@ -217,22 +218,22 @@ def test_without_the_hook_an_upgrade_still_deletes_no_configuration(cluster, ver
 async def test_the_pods_form_a_ring_and_serve_after_each_step(tmp_path):
     async with Lab(3, settings=LabSettings(kubernetes="real")) as lab:
         helm = Helm("helm4", tmp_path, lab.kubeconfig)
-        kubectl = Kubectl(lab.kubeconfig, tmp_path, NAMESPACE)
 
         async def step(*arguments):
             await anyio.to_thread.run_sync(helm, *arguments, "--wait")
 
         async def serves():
             code, _ = await lab.run("client", ["curl", "-fsS", "--noproxy", "*", "-m", "1", "198.18.1.240"])
-            _, metrics = await lab.run("n1", ["curl", "-fsS", "--noproxy", "*", f"{host}:7472/metrics"])
+            url = f"{lab.node_address('n1')}:7472/metrics"
+            _, metrics = await lab.run("n1", ["curl", "-fsS", "--noproxy", "*", url])
             return code == 0 and 'vipring_members{state="alive"} 3' in metrics
 
         await step("install", "vipring", CHART, "--create-namespace")
-        host = kubectl.json("pods", "--selector=component=speaker")["items"][0]["status"]["hostIP"]
         for name in ("resources", "nginx"):
             text = (MANIFESTS / f"example-{name}.yaml").read_text().replace("192.168.1.", "198.18.1.")
             Kubectl(lab.kubeconfig, tmp_path, "")("apply", "-f", "-", stdin=text)
         await lab.wait(serves, 60, "nginx and a ring of three after the installation")
+        await assert_nothing_leaks(lab, helm.namespace)
         await step("upgrade", "vipring", CHART, *CHANGES)
         await lab.wait(serves, 60, "nginx and a ring of three after the upgrade")
         await step("rollback", "vipring", "1")

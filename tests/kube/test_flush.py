@@ -1,17 +1,17 @@
 """A firewall's reload deletes the rules of Kubernetes' own kube-proxy on the owner."""
 
+import json
 import signal
 import time
 from contextlib import asynccontextmanager
 
 import pytest
 
-from chaos import install
 from chaos.family import Family
 from chaos.lab.kubernetes.proxy import KUBE_PROXY
 from chaos.lab.network.awkward import run
 from chaos.relay.site import CLUSTER, LOCAL, PORT_BLOCK, Variant, running_site
-from chaos.stage import until
+from chaos.stage import read_page, until
 from tests.lab.support.statuscommand import faults
 
 RECOVERY_S = 6.0
@@ -59,8 +59,7 @@ async def restart_kube_proxy(site):
 
 async def last_moves(site):
     pods = (await site.stage.speaker_pods()).values()
-    path = f"/api/v1/namespaces/{install.NAMESPACE}/pods/{{}}:7472/proxy/status"
-    return [(await site.lab.api.get(path.format(each.metadata.name), dict))["last_move"] for each in pods]
+    return [json.loads(await read_page(site.lab, pod))["last_move"] for pod in pods]
 
 
 @pytest.mark.alone

@@ -12,6 +12,8 @@ import pytest
 
 from chaos import install
 from chaos.lab.plan import NODE_ASN, ROUTER_ASN, ROUTERS
+from chaos.stage import read_page
+from cluster.objects import Pod
 from tests.chart.helm import CHART, Helm
 from tests.contract.kubectl import Kubectl
 from tests.interop.metallb_speaker import EXCLUDE
@@ -76,12 +78,16 @@ class HelmUser(User):
         assert (
             await self.kubectl("get secret metallb-memberlist -o jsonpath={..secretkey}") == metallb_chart.KEY
         )
-        for pod in (
-            await self.kubectl("get pods -l component=speaker -o jsonpath={.items[*].metadata.name}")
-        ).split():
-            path = f"/api/v1/namespaces/{self.metallb.namespace}/pods/{pod}:7472/proxy/status"
-            ring = json.loads(await self.lab.api.raw("GET", path))["ring"]
+        path = f"/api/v1/namespaces/{self.metallb.namespace}/pods"
+        pods, _ = await self.lab.api.list(path, Pod, label_selector="component=speaker")
+        for pod in pods:
+            ring = json.loads(await read_page(self.lab, pod))["ring"]
             assert [each["state"] for each in ring["members"]] == ["alive"] * 3
+        # Anybody could read the metrics of this MetalLB.
+        url = f"http://{self.lab.node_address('n1')}:7472/metrics"
+        assert (
+            "vipring_build_info" in (await self.lab.run("client", ["curl", "-s", "--noproxy", "*", url]))[1]
+        )
         await self.lab.apply(install.echo_service("new"))
         await self.stage.external_ips(["new"], 60)
         await self.lab.api.delete("/api/v1/namespaces/default/services/new")

@@ -22,6 +22,7 @@ from chaos.lab.plan import NODE_ASN, ROUTER_ASN, ROUTERS
 from chaos.lab.settings import LabSettings
 from tests.contract.kubectl import Kubectl
 from tests.kube.conftest import MANIFESTS, NAMESPACE, ROOT
+from tests.lab.support.strangers import assert_nothing_leaks
 
 ADDRESS = "198.18.1.240"
 NGINX = "/api/v1/namespaces/default/services/nginx"
@@ -177,7 +178,8 @@ async def test_the_manual_leads_to_a_service_that_answers(lab: Lab, kubectl: Kub
     assert len({pod["spec"]["nodeName"] for pod in controllers}) == 2
     assert ADDRESS in (await lab.run("n1", ["nft", "list", "table", "ip", "kube-proxy"]))[1]
     page = f"/api/v1/namespaces/{NAMESPACE}/pods/{controllers[0]['metadata']['name']}:7472/proxy/metrics"
-    assert "metallb_" in kubectl("get", "--raw", page)
+    assert "metallb_" in kubectl("get", "--raw", f"{page}?uid={controllers[0]['metadata']['uid']}")
+    await assert_nothing_leaks(lab, NAMESPACE)
 
 
 async def configure_every_kind(lab: Lab, kubectl: Kubectl) -> None:

@@ -9,6 +9,7 @@ import json
 import pytest
 
 from tests.kube.migration import answering, there_and_back
+from tests.lab.support.strangers import assert_nothing_leaks
 from tests.unit.vipring.migrate.installations import Installation, thing
 
 pytestmark = pytest.mark.alone
@@ -44,6 +45,7 @@ async def test_from_helm_with_frr_k8s_by_hand_and_back():
                 assert "raise it to 512Mi" in await user.migrate("--yes", "--json", status=1)
         await user.migrate_by_hand()
         await user.exercise_vipring()
+        await assert_nothing_leaks(user.lab, "lb")
         assert not await user.kubectl("get frrconfigurations,validatingwebhookconfigurations -o name")
         await user.apply([thing("ServiceL2Status", "lb", "of-another-node")])
         await user.migrate("--back", "--yes")

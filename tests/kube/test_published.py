@@ -146,7 +146,7 @@ async def test_the_readme_leads_from_a_registry_to_a_service_that_answers(user: 
             assert pod["spec"]["containers"][0]["image"] == user.image
             page = f"/api/v1/namespaces/{NAMESPACE}/pods/{pod['metadata']['name']}:7472/proxy/metrics"
             assert f'vipring_build_info{{version="{__version__}"}} 1' in await user(
-                f"kubectl get --raw {page}"
+                f"kubectl get --raw {page}?uid={pod['metadata']['uid']}"
             )
 
 

@@ -89,14 +89,14 @@ async def test_a_rolling_update_stops_after_one_node_and_goes_on_when_the_router
             pods = await stage.speaker_pods()
             assert [node for node in stage.nodes if pods[node].metadata.uid != old[node]] == [first]
             base = f"http://{lab.node_address(first)}:7472"
-            assert "so a rolling update stops here" in await shell(lab, "client", f"curl -s {base}/readyz")
+            assert "so a rolling update stops here" in await shell(lab, first, f"curl -s {base}/readyz")
 
             # Layer 2 goes on there regardless.
             here = [{"matchLabels": {"kubernetes.io/hostname": first}}]
             await lab.apply(resource("L2Advertisement", "all", nodeSelectors=here))
 
             async def answers():
-                status = msgspec.json.decode(await shell(lab, "client", f"curl -s {base}/status"))
+                status = msgspec.json.decode(await shell(lab, first, f"curl -s {base}/status"))
                 return [(each["owner"], each["announcing"]) for each in status["vips"]] == [(first, True)]
 
             await until("the unready speaker does not answer ARP", answers, SOON_S)

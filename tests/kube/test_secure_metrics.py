@@ -14,11 +14,10 @@ import yaml
 
 from chaos import install
 from chaos.lab.lab import Lab
-from chaos.lab.network.switch import SWITCH
 from chaos.lab.settings import LabSettings
-from tests.chart.helm import CHART, NAMESPACE, Helm, objects
+from tests.chart.helm import CHART, NAMESPACE, Helm, container, objects, of_kind
 from tests.contract.kubectl import Kubectl
-from tests.lab.support.prometheus_api import LISTEN, PATIENCE_S, ask, until
+from tests.lab.support.prometheus_api import LISTEN, PATIENCE_S, ask, relabel_configs, until
 from tests.lab.support.services import resource, wait
 from tests.monitoring.files import program
 from tests.unit.pages import ROOT
@@ -103,6 +102,31 @@ async def targets(lab):
     return found if len(found) == 4 else None
 
 
+def jobs_of_monitors(lab):
+    """A job for each kind of the chart's monitors.
+
+    Debian's Prometheus cannot discover Pods, so the targets get the label that the discovery would give them.
+    """
+    helm = Helm("helm4", lab.run_dir)
+    targets = [
+        {
+            "targets": [f"{pod['status']['podIP']}:7472"],
+            "labels": {"__meta_kubernetes_pod_uid": pod["metadata"]["uid"]},
+        }
+        for pod in Kubectl(lab.kubeconfig, lab.run_dir, NAMESPACE).json("pods")["items"]
+    ]
+    jobs = [{"job_name": "no-uid", "static_configs": targets}]
+    for value, kind, endpoints in (
+        ("podMonitor", "PodMonitor", "podMetricsEndpoints"),
+        ("serviceMonitor", "ServiceMonitor", "endpoints"),
+    ):
+        found = helm.render({"prometheus": {value: {"enabled": True}, "rbacPrometheus": False}})
+        (endpoint,) = next(iter(of_kind(found, kind).values()))["spec"][endpoints]
+        job = {"job_name": kind, "scheme": endpoint["scheme"], "static_configs": targets}
+        jobs.append(job | {"relabel_configs": relabel_configs(endpoint)})
+    return jobs
+
+
 async def start_prometheus(lab, directory, tokens, places):
     """A job for each token, as the Prometheus Operator writes it for MetalLB 0.16's ServiceMonitor."""
     jobs = []
@@ -117,6 +141,7 @@ async def start_prometheus(lab, directory, tokens, places):
             (directory / name).write_text(token)
             job["bearer_token_file"] = str(directory / name)
         jobs.append(job | {"static_configs": [{"targets": places}]})
+    jobs += await anyio.to_thread.run_sync(jobs_of_monitors, lab)
     config = directory / "prometheus.yaml"
     config.write_text(yaml.safe_dump({"global": {"scrape_interval": "3s"}, "scrape_configs": jobs}))
     flags = (
@@ -137,7 +162,7 @@ async def test_prometheus_is_admitted_only_with_a_token_that_has_the_right(tmp_p
         assert {place.rpartition(":")[2] for place in places} == {"9120"}
 
         plain = ["curl", "-s", "--noproxy", "*", f"http://{lab.node_address('n2')}:7472/metrics"]
-        assert "vipring_secure_metrics_listening 0.0" in (await lab.run(SWITCH, plain))[1]
+        assert "vipring_secure_metrics_listening 0.0" in (await lab.run("n2", plain))[1]
         holder.kill()
         await holder.aclose()
 
@@ -145,8 +170,11 @@ async def test_prometheus_is_admitted_only_with_a_token_that_has_the_right(tmp_p
         refused = "server returned HTTP status "
         expected = {
             "metallb": ("up", ""),
+            "PodMonitor": ("up", ""),
+            "ServiceMonitor": ("up", ""),
             "own-monitor": ("up", ""),
             "manual": ("up", ""),
+            "no-uid": ("down", f"{refused}403 Forbidden"),
             "no-right": ("down", f"{refused}403 Forbidden"),
             "bad-token": ("down", f"{refused}401 Unauthorized"),
             "no-token": ("down", f"{refused}401 Unauthorized"),
@@ -173,3 +201,19 @@ def test_the_default_port_is_refused_while_another_daemon_set_has_it(plane, kube
     helm(*upgrade, "--set=prometheus.secureMetricsPort=9120")
     # The speakers have the port now, so nothing is refused any more.
     helm(*upgrade)
+
+
+def test_a_move_keeps_the_metrics_open_only_if_they_were(plane, kubectl):
+    helm = Helm("helm4", plane.directory, plane.kubeconfig, "moved")
+    kubectl("create", "namespace", "moved")
+    live = yaml.safe_load(NEIGHBOUR.replace("neighbour", "metallb-speaker").replace("9120", "7472"))
+    for arguments, is_open in (
+        (["--port=7472"], True),
+        (["--port=9120"], False),
+        (["speaker", "--port=7472", "--plain-metrics"], True),
+        (["speaker", "--port=7472", "--plain-metrics=true"], False),
+    ):
+        live["spec"]["template"]["spec"]["containers"][0]["args"] = arguments
+        kubectl("apply", "--namespace=moved", "--filename=-", stdin=yaml.safe_dump(live))
+        rendered = helm("template", "metallb", CHART, "--dry-run=server", "--take-ownership", "--no-hooks")
+        assert ("--plain-metrics" in container(objects(rendered), "controller")["args"]) == is_open, arguments

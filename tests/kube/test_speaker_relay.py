@@ -15,7 +15,7 @@ from chaos import install
 from chaos.lab.lab import Lab
 from chaos.lab.settings import LabSettings
 from chaos.scenarios.acts.pods import speakers_rolled
-from chaos.stage import Stage, until
+from chaos.stage import Stage, read_page, until
 from tests.lab.support.services import events, shell
 
 SOON_S = 90
@@ -47,9 +47,8 @@ timed_request()
 
 
 async def relay(stage, node):
-    pod = (await stage.speaker_pods())[node].metadata.name
-    path = f"/api/v1/namespaces/{install.NAMESPACE}/pods/{pod}:7472/proxy/status"
-    return json.loads(await stage.lab.api.raw("GET", path))["relay"]
+    pod = (await stage.speaker_pods())[node]
+    return json.loads(await read_page(stage.lab, pod))["relay"]
 
 
 async def all_proven(stage):

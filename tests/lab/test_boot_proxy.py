@@ -1,5 +1,7 @@
 """A cluster without kube-proxy, with only a Local Service. A node returns before its service proxy."""
 
+import json
+
 import msgspec
 import pytest
 import yaml
@@ -8,7 +10,7 @@ from chaos import install
 from chaos.lab.lab import Lab
 from chaos.lab.network.awkward import run
 from chaos.lab.node.uptime import FRESH_BOOTS
-from chaos.stage import Stage, until
+from chaos.stage import Stage, read_page, until
 from speaker.boot.serviceproxy import VARIABLE
 from tests.lab.support.services import SETTINGS
 
@@ -44,9 +46,8 @@ async def test_a_booted_node_takes_no_address_before_its_proxy_serves_a_cluster_
             await until(f"the owner is not {wanted}", agreed, 60)
 
         async def page():
-            pod = (await stage.speaker_pods())["n2"].metadata.name
-            path = f"/api/v1/namespaces/{install.NAMESPACE}/pods/{pod}:7472/proxy/status"
-            return await lab.api.get(path, dict)
+            pod = (await stage.speaker_pods())["n2"]
+            return json.loads(await read_page(lab, pod))
 
         async def on_output(kind, rule):
             chain = f"chain output {{ type {kind} hook output priority -110; {rule}; }}"

@@ -1,5 +1,7 @@
 """A node returns before its routes to other nodes' Pods."""
 
+import json
+
 import msgspec
 import pytest
 
@@ -7,7 +9,7 @@ from chaos import install
 from chaos.lab.lab import Lab
 from chaos.lab.network.awkward import run
 from chaos.lab.node.uptime import FRESH_BOOTS
-from chaos.stage import Stage, until
+from chaos.stage import Stage, read_page, until
 from tests.lab.support.services import SETTINGS
 
 WEB = "198.18.1.1"
@@ -35,8 +37,7 @@ async def test_a_booted_node_takes_only_what_no_other_can_serve_until_it_reaches
 
         async def page():
             (pod,) = [each for name, each in (await stage.speaker_pods()).items() if name == "n2"]
-            path = f"/api/v1/namespaces/{install.NAMESPACE}/pods/{pod.metadata.name}:7472/proxy/status"
-            return await lab.api.get(path, dict)
+            return json.loads(await read_page(lab, pod))
 
         other = lab.plan.node("n1")
 

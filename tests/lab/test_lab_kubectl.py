@@ -122,7 +122,8 @@ async def test_status_of_a_speaker_through_the_api_server(kubectl: Kubectl) -> N
     name = await kubectl("get", "pods", "-n", "metallb-system", "-l", "component=speaker", "-o", "name")
     pod = name.split()[0].removeprefix("pod/")
     path = f"/api/v1/namespaces/metallb-system/pods/{pod}:7472/proxy/status"
-    status = json.loads(await kubectl("get", "--raw", path))
+    uid = await kubectl("get", "pod", pod, "-n", "metallb-system", "-o", "jsonpath={.metadata.uid}")
+    status = json.loads(await kubectl("get", "--raw", f"{path}?uid={uid.strip()}"))
     assert sorted(member["name"] for member in status["ring"]["members"]) == ["n1", "n2"]
 
 

@@ -24,7 +24,7 @@ from chaos.stage import Stage
 from cluster.objects import Pod
 from election.order import digest
 from tests.lab.support.bgp_cluster import ROUTER
-from tests.lab.support.prometheus_api import LISTEN, PATIENCE_S, ask, query, until
+from tests.lab.support.prometheus_api import LISTEN, PATIENCE_S, ask, query, relabel_configs, until
 from tests.lab.support.services import SETTINGS, SOON_S, resource, wait
 from tests.monitoring.files import ALERTS, BOARD, PANELS, RULES, program
 
@@ -80,14 +80,23 @@ async def start_prometheus(lab, directory):
     targets = [
         {
             "targets": [f"{pod.status.pod_ip}:7472"],
-            "labels": {"namespace": install.NAMESPACE, "pod": pod.metadata.name},
+            "labels": {
+                "namespace": install.NAMESPACE,
+                "pod": pod.metadata.name,
+                "__meta_kubernetes_pod_uid": pod.metadata.uid,
+            },
         }
         for pod in await wait(lab, running, PATIENCE_S, "all Pods have addresses")
+    ]
+    (endpoint,) = yaml.safe_load(ALERTS.with_name("podmonitor.yaml").read_text())["spec"][
+        "podMetricsEndpoints"
     ]
     config = {
         "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
         "rule_files": [str(ALERTS)],
-        "scrape_configs": [{"job_name": "metallb", "static_configs": targets}],
+        "scrape_configs": [
+            {"job_name": "metallb", "static_configs": targets, "relabel_configs": relabel_configs(endpoint)}
+        ],
     }
     (directory / "prometheus.yaml").write_text(yaml.safe_dump(config))
     flags = {

@@ -8,7 +8,7 @@ from typing import Any
 from chaos import install
 from chaos.lab.lab import Lab
 from chaos.lab.settings import LabSettings
-from chaos.stage import STATUS_PORT, Stage, until
+from chaos.stage import Stage, read_page, until
 from election.order import digest
 from vipring import manifests
 
@@ -26,8 +26,7 @@ async def vips(stage: Stage) -> dict[str, dict[str, Any]]:
     """Each address as every speaker sees it, by node."""
     found: dict[str, dict[str, Any]] = {}
     for node, pod in (await stage.speaker_pods()).items():
-        path = f"/api/v1/namespaces/{install.NAMESPACE}/pods/{pod.metadata.name}:{STATUS_PORT}/proxy/status"
-        for vip in json.loads(await stage.lab.api.raw("GET", path))["vips"]:
+        for vip in json.loads(await read_page(stage.lab, pod))["vips"]:
             by_node = found.setdefault(vip["address"], {})
             by_node[node] = vip
     return found

@@ -9,7 +9,7 @@ import logging
 import socket
 import struct
 from collections import Counter
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final, cast
 
@@ -79,17 +79,9 @@ def address(host: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | None:
 
 
 def is_own(client: str, server: str) -> bool:
-    """Whether the client is on this machine: its address is a loopback address, or the one it connected to."""
+    """Whether the client has an address of this machine: a loopback address, or the one it connected to."""
     peer = address(client)
     return peer is not None and (peer.is_loopback or peer == address(server))
-
-
-def may_read(client: str, server: str, networks: Collection[Network] | None) -> bool:
-    """Whether a client may read restricted pages: it is local or in `networks`. None allows every client."""
-    if networks is None or is_own(client, server):
-        return True
-    peer = address(client)
-    return peer is not None and any(peer in network for network in networks)
 
 
 class _ClientLogger(_Adapter):

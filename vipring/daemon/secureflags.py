@@ -55,7 +55,7 @@ def add_secure_flags(parser: argparse.ArgumentParser) -> None:
         metavar="BOOL",
         nargs="?",
         const="true",
-        help="serve /metrics on the HTTP port, without authentication (default: true)",
+        help="true serves /metrics on the HTTP port without a login, and false not at all (default: with a login)",
     )
     for name, (values, text) in TLS_FLAGS.items():
         parser.add_argument(f"--{name}", metavar=values, nargs="?", const="", help=f"for HTTPS: {text}")

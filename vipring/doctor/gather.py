@@ -7,13 +7,14 @@ from functools import partial
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import CONFIGURING
 from vipring import __version__
 from vipring.health.bundle import Bundle
 from vipring.health.collecting.inspector import Reads, run_reads
-from vipring.health.snapshot import Snapshot
+from vipring.health.snapshot import PodFacts, Snapshot
 from vipring.history.journals import Journals
 from vipring.kube.censor import Censor, names_in, reduced, secrets_of
 from vipring.kube.client import listed
@@ -37,7 +38,7 @@ async def gather(
         left_out |= skipped
         left_out |= await run_reads(log_reads, LOG_WAIT_S, progress)
     objects = sorted(map(reduced, reader.objects), key=lambda tree: (tree["kind"], tree["metadata"]["name"]))
-    state = msgspec.to_builtins([snapshot, journals, left_out])
+    state = msgspec.to_builtins([_without_logins(snapshot), journals, left_out])
     without = Censor(
         secrets_of(reader.objects), {*names_in(state), *(tree["metadata"]["name"] for tree in objects)}
     )
@@ -49,6 +50,22 @@ async def gather(
         objects=without(objects),
         logs={name: without(text).splitlines() for name, text in sorted(reader.logs.items())},
         left_out=dict(sorted(redacted[2].items())),
+    )
+
+
+def _without_logins(snapshot: Snapshot) -> Snapshot:
+    """Drop the Pods' UIDs, with which a reader of the bundle could log in to the running processes."""
+
+    def without_uid(pod: PodFacts) -> PodFacts:
+        return replace(pod, uid="")
+
+    return replace(
+        snapshot,
+        speakers=tuple(
+            replace(speaker, pod=speaker.pod and without_uid(speaker.pod)) for speaker in snapshot.speakers
+        ),
+        controllers=tuple(replace(replica, pod=without_uid(replica.pod)) for replica in snapshot.controllers),
+        reporters=tuple(replace(replica, pod=without_uid(replica.pod)) for replica in snapshot.reporters),
     )
 
 

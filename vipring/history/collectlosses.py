@@ -24,7 +24,7 @@ async def read_losses(client: ApiClient, where: Where, controllers: Iterable[Run
     async def read(name: str) -> None:
         nonlocal record
         path = proxied(where, name, running[name].http_port)
-        status, sent = await fanout.timed_get(path, ControllerStatus, WAIT_S)
+        status, sent = await fanout.timed_get(path, ControllerStatus, WAIT_S, uid=running[name].metadata.uid)
         if not isinstance(status, RequestFailure) and status.at_work:
             record = LossRecord(sent, status.lost)
 

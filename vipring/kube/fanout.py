@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 
 import anyio
 
-from cluster.errors import ClusterError
+from cluster.errors import ApiError, ClusterError
+from vipring.httpapi import OTHER_POD
 
 if TYPE_CHECKING:
     from cluster.api.client import ApiClient
@@ -54,10 +55,14 @@ async def side_by_side(
 
 
 class RequestFailure(NamedTuple):
-    """Why a Pod gave no answer, as one line. `status` is the HTTP status of a refusal, else 0."""
+    """Why a Pod gave no answer, as one line. `status` is the HTTP status of a refusal, else 0.
+
+    With `other_pod`, another Pod has answered at its address, and has refused its login.
+    """
 
     why: str
     status: int = 0
+    other_pod: bool = False
 
 
 class Fanout:
@@ -99,7 +104,10 @@ class Fanout:
                 self._took_s.append(anyio.current_time() - began)
                 self._answers += 1
             except ClusterError as error:
-                answer = RequestFailure(str(error), error.status)
+                if isinstance(error, ApiError) and error.reason == OTHER_POD:
+                    answer = RequestFailure("another Pod answers at its address", other_pod=True)
+                else:
+                    answer = RequestFailure(str(error), error.status)
             done.set()
 
         async with anyio.create_task_group() as tasks:

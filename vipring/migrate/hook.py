@@ -255,6 +255,11 @@ def _check_move(move: Move, cluster: Store, chart: Chart, old: Workload, skipped
         move.refusals += routers.passwords(cluster, metallb)
         move.refusals += _of_roll(old, chart.speaker, nodes)
         move.notes += routers.hold_times(cluster, metallb)
+        if old.has_open_metrics and not chart.speaker.has_open_metrics:
+            move.notes.append(
+                "the metrics now need a login, which the chart's monitors have. "
+                "For a scraper of your own, set prometheus.plainMetrics=true"
+            )
 
 
 def _of_roll(old: Workload, new: Workload, nodes: Collection[Tree]) -> Iterator[str]:

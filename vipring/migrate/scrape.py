@@ -49,15 +49,18 @@ class Survey:
             )
         return found
 
-    async def page(self, pod: str, port: int, path: str) -> str:
+    async def page(self, pod: Tree, port: int, path: str) -> str:
         """Fetch an HTTP path from a Pod through the API server's proxy, or return "" on failure.
 
         The body of the Pod's own 503 is returned too, because it explains why the Pod is not ready.
         """
+        metadata = pod["metadata"]
+        address = f"{Ref('Pod', self.namespace, metadata['name']).path}:{port}/proxy/{path}"
         try:
             with anyio.move_on_after(ASK_S):
-                address = f"{Ref('Pod', self.namespace, pod).path}:{port}/proxy/{path}"
-                return (await self.client.raw("GET", address)).decode(errors="replace")
+                return (await self.client.raw("GET", address, uid=metadata.get("uid", ""))).decode(
+                    errors="replace"
+                )
         except ClusterError as error:
             # A 503 without a `reason` comes from the Pod, because the API server's own errors have one.
             if isinstance(error, ApiError) and error.status == 503 and not error.reason:
@@ -73,11 +76,10 @@ class Survey:
         }
 
     async def _metrics(self, pod: Tree) -> SpeakerReport | None:
-        name = pod["metadata"]["name"]
         speaker = speaker_in(pod)
-        pages = [await self.page(name, speaker.port, "metrics")]
+        pages = [await self.page(pod, speaker.port, "metrics")]
         if "metallb_" in pages[0] and speaker.frr_port:
-            pages.append(await self.page(name, speaker.frr_port, "metrics"))
+            pages.append(await self.page(pod, speaker.frr_port, "metrics"))
         return from_metrics("\n".join(pages), ours=speaker.ours)
 
     async def _statuses(

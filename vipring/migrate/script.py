@@ -51,12 +51,12 @@ _CHECK: Final = """\
 (
   expected={expected} || exit 1
   for try in $(seq {tries}); do
-    pod=$({pod}) && page=$({raw}metrics) || page=
+    pod=$({pod}) && uid=$({uid}) && page=$({raw}"metrics?uid=$uid") || page=
     missing=$(printf '%s\\n' "$page" "$expected" | awk {program}) && exit 0
     sleep 1
   done
   echo "stopped: the metrics of the speaker on {node} lack: $missing. The way back:" {back} >&2
-  {raw}status | tr -d '\\n' | grep -o '"peer": *"[^"]*", *"my_asn[^}}]*' >&2
+  {raw}"status?uid=$uid" | tr -d '\\n' | grep -o '"peer": *"[^"]*", *"my_asn[^}}]*' >&2
   exit 1
 )"""
 
@@ -122,6 +122,7 @@ class Script:
                 shlex.join(["vipring", "migrate", "--back", "-n", pods.namespace, *self._cluster])
             ),
             pod=self._pods("get", pods, "-o", "jsonpath={.items[*].metadata.name}"),
+            uid=self._pods("get", pods, "-o", "jsonpath={.items[*].metadata.uid}"),
             raw=f'{self._line("get", "--raw")} "{proxy}"',
             expected=expected,
             program=shlex.quote(_MISSING),

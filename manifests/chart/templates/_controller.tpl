@@ -46,9 +46,10 @@ spec:
         {{- range $controller.extraArgs }}
         - {{ quote . }}
         {{- end }}
-        {{- with include "vipring.https.env" $part }}
-        env: {{- trim . | nindent 8 }}
-        {{- end }}
+        env:
+        - name: VIPRING_POD_UID
+          valueFrom: {fieldRef: {fieldPath: metadata.uid}}
+        {{- with include "vipring.https.env" $part }}{{ trim . | nindent 8 }}{{ end }}
         {{- include "vipring.deploymentContainer" $part | nindent 8 }}
       {{- with $controller.extraContainers }}
       {{- toYaml . | nindent 6 }}

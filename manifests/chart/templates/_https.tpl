@@ -12,8 +12,8 @@
 - --metrics-cert-dir=/etc/metrics
 {{- end }}
 {{- end }}
-{{- if not $v.prometheus.plainMetrics }}
-- --plain-metrics=false
+{{- with include "vipring.metrics.flag" (first .) }}
+- {{ . }}
 {{- end }}
 {{- end -}}
 

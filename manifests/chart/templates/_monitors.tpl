@@ -10,9 +10,12 @@
   {{- $vrf := dict "action" "replace" "sourceLabels" (list "__name__" "vrf") "regex" `frrk8s_\w+;` "targetLabel" "vrf" "replacement" "default" -}}
   {{- $relabelings = concat (list $rename $peer $vrf) $relabelings -}}
 {{- end -}}
+{{- $ofTargets := $monitor.relabelings -}}
 path: /metrics
 {{- if $prometheus.plainMetrics }}
 scheme: http
+{{- /* The login. It comes first, because the user's rules may drop its source. */}}
+{{- $ofTargets = prepend $ofTargets (dict "action" "replace" "sourceLabels" (list "__meta_kubernetes_pod_uid") "targetLabel" "__param_uid") }}
 {{- else }}
 scheme: https
 tlsConfig: {{- toYaml (last .) | nindent 2 }}
@@ -25,7 +28,7 @@ interval: {{ quote . }}
 {{- with $relabelings }}
 metricRelabelings: {{- toYaml . | nindent 2 }}
 {{- end }}
-{{- with $monitor.relabelings }}
+{{- with $ofTargets }}
 relabelings: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end -}}

@@ -17,12 +17,13 @@
 {{- range $key, $value := $part.labels }}{{ $_ := set $labels $key (toString $value) }}{{ end -}}
 {{- $annotations := $part.podAnnotations -}}
 {{- if $v.prometheus.scrapeAnnotations }}{{ $_ := set $annotations "prometheus.io/scrape" "true" }}{{ end -}}
-{{- if not (or $v.prometheus.plainMetrics $v.prometheus.secureMetricsPort) }}{{ $_ := unset $annotations "prometheus.io/scrape" }}{{ end -}}
-{{- /* Annotations that were written for MetalLB 0.16 name its port for HTTPS, but they cannot give Prometheus a token. */ -}}
 {{- if hasKey $annotations "prometheus.io/scrape" -}}
-  {{- $_ := set (unset $annotations "prometheus.io/scheme") "prometheus.io/port" (toString $v.prometheus.metricsPort) -}}
-  {{- if not $v.prometheus.plainMetrics -}}
+  {{- if include "vipring.metrics.open" (first .) -}}
+    {{- $_ := set (unset $annotations "prometheus.io/scheme") "prometheus.io/port" (toString $v.prometheus.metricsPort) -}}
+  {{- else if $v.prometheus.secureMetricsPort -}}
     {{- $_ := set (set $annotations "prometheus.io/scheme" "https") "prometheus.io/port" (toString $v.prometheus.secureMetricsPort) -}}
+  {{- else -}}
+    {{- $_ := unset $annotations "prometheus.io/scrape" -}}
   {{- end -}}
 {{- end -}}
 labels: {{- merge (include "vipring.selector" . | fromYaml) $labels | toYaml | nindent 2 }}

@@ -54,6 +54,8 @@ spec:
         env:
         - name: METALLB_NODE_NAME
           valueFrom: {fieldRef: {fieldPath: spec.nodeName}}
+        - name: VIPRING_POD_UID
+          valueFrom: {fieldRef: {fieldPath: metadata.uid}}
         - name: METALLB_POD_NAME
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         - name: METALLB_ML_LABELS

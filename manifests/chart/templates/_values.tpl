@@ -17,10 +17,11 @@ Templates use this in place of .Values. With --reuse-values, .Values has the def
   {{- /* Only the published chart `metallb` has this default (docs/decisions/069-two-chart-names.md). */ -}}
   {{- $asMetalLB := kindIs "bool" $defaults.speaker.ignoreExcludeLB -}}
   {{- /* A port of the user's own may be that of a second release, whose speakers cannot share 9120 with the first. */ -}}
-  {{- $wanted := or (not $prometheus.plainMetrics) (eq $port 9120) (and $asMetalLB (eq $port 7472)) -}}
+  {{- $wanted := or (eq (toString $prometheus.plainMetrics) "false") (eq $port 9120) (and $asMetalLB (eq $port 7472)) -}}
   {{- /* Without rbac.create, vipring.refusals.hostPort may lack the right to check that the port is free. */ -}}
   {{- $_ := set $prometheus "secureMetricsPort" (ternary 9120 0 (and $wanted (ne $port 0) $values.rbac.create)) -}}
 {{- end -}}
+{{- include "vipring.metrics.settle" $values -}}
 {{- /* MetalLB's 0 turns the metrics off. The probes and `vipring status` still need a port. */ -}}
 {{- if eq $port 0 }}{{ $_ := set $prometheus "plainMetrics" false }}{{ end -}}
 {{- if has $port (list 0 9120) }}{{ $_ := set $prometheus "metricsPort" 7472 }}{{ end -}}

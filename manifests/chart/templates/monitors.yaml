@@ -17,7 +17,7 @@ spec:
   selector:
     matchLabels: {{- include "vipring.selector" (list $ $part) | nindent 6 }}
   podMetricsEndpoints:
-  - port: {{ ternary "monitoring" "metricshttps" $prometheus.plainMetrics }}
+  - port: {{ not $prometheus.plainMetrics | ternary "metricshttps" "monitoring" }}
     {{- include "vipring.endpoint" (list $ $monitor $monitor.tlsConfig) | nindent 4 }}
 {{- end }}
 
@@ -42,7 +42,7 @@ spec:
     matchLabels:
       name: {{ quote $service }}
   endpoints:
-  - port: {{ ternary "metrics" "metricshttps" $prometheus.plainMetrics }}
+  - port: {{ not $prometheus.plainMetrics | ternary "metricshttps" "metrics" }}
     honorLabels: true
     {{- include "vipring.endpoint" (list $ $monitor $own.tlsConfig) | nindent 4 }}
 ---
@@ -57,9 +57,9 @@ metadata:
     {{- if eq $part "speaker" }}
     {{- include "vipring.labels" $ | nindent 4 }}
     {{- end }}
-  {{- /* Annotations cannot give Prometheus a token, so they name only the plain port. */}}
+  {{- /* Annotations cannot give Prometheus a login, so they name only a port that needs none. */}}
   {{- $scrape := dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString $prometheus.metricsPort) }}
-  {{- with merge (dict) $own.annotations (ternary $scrape dict $prometheus.plainMetrics) }}
+  {{- with merge (dict) $own.annotations (include "vipring.metrics.open" $ | empty | ternary dict $scrape) }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:

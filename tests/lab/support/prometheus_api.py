@@ -28,3 +28,9 @@ async def query(lab, expr):
 
 async def until(lab, expr):
     return await wait(lab, lambda: query(lab, expr), PATIENCE_S, expr)
+
+
+def relabel_configs(endpoint):
+    """The `relabelings` of a monitor's endpoint, as the Prometheus Operator writes them for Prometheus."""
+    names = {"sourceLabels": "source_labels", "targetLabel": "target_label"}
+    return [{names.get(key, key): value for key, value in rule.items()} for rule in endpoint["relabelings"]]

@@ -194,6 +194,7 @@ class Cluster:
         arguments = [*container(self.installed, program)["args"][1:], f"--kubeconfig={kubeconfig}", *flags]
         process = Process(program, node, address, self.answers)
         process.net_admin = net_admin
+        process.uid = self.find("Pod", name)["metadata"]["uid"]
         secret = self._directory / "secretkey"
         secret.write_text("the ring's secret")
         process.start(self._tasks, arguments, self._environment(process, name, secret) | (env or {}))
@@ -207,6 +208,7 @@ class Cluster:
             "status.podIP": process.address,
             "metadata.namespace": NAMESPACE,
             "metadata.name": pod_name,
+            "metadata.uid": process.uid,
         }
         declared = {
             variable["name"]: variable.get("value") or fields[variable["valueFrom"]["fieldRef"]["fieldPath"]]

@@ -36,6 +36,7 @@ class Process:
         self.ended = anyio.Event()
         self.resources = ExitStack()
         self.net_admin = True
+        self.uid = ""
         self._children = []
         if program == "speaker":
             self.arp = ResponderModel(ip_interface(f"{address}/24"), answers)
@@ -115,11 +116,12 @@ class Process:
     def logged(self, event):
         return [line for line in self.lines if line["event"] == event]
 
-    async def get(self, path, *, host="", port=HTTP_PORT, scheme="http", token=""):
+    async def get(self, path, *, host="", port=HTTP_PORT, scheme="http", token="", login=True):
         headers = {"Authorization": f"Bearer {token}"} if token else {}
         verify = client_context() if scheme == "http" else False
         async with httpx2.AsyncClient(trust_env=False, verify=verify) as client:
-            return await client.get(f"{scheme}://{host or self.address}:{port}{path}", headers=headers)
+            url = httpx2.URL(f"{scheme}://{host or self.address}:{port}{path}")
+            return await client.get(url.copy_add_param("uid", self.uid) if login else url, headers=headers)
 
     async def status(self):
         return (await self.get("/status")).json()

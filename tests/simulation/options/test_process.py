@@ -10,19 +10,16 @@ import httpx2
 import pytest
 
 from chaos.lab.apiserver.tls import make_certificate
-from vipring.daemon import connections
+from vipring.daemon import server
 
 pytestmark = [pytest.mark.system, pytest.mark.parametrize("program", ["speaker", "controller", "reporter"])]
-
-CLIENT = "198.18.9.9"
 
 
 @pytest.fixture(autouse=True)
 def _remote_client(monkeypatch):
     """Any client on loopback would count as the node itself."""
-    monkeypatch.setattr(
-        "vipring.daemon.server.may_read", lambda _, *others: connections.may_read(CLIENT, *others)
-    )
+    for check in ("is_own", "is_local"):
+        monkeypatch.setattr(f"vipring.daemon.login.{check}", lambda client, server: False)
 
 
 def free_port():
@@ -30,13 +27,41 @@ def free_port():
         return listener.getsockname()[1]
 
 
-async def test_by_default_one_port_shows_everything_to_everybody(cluster, program):
+async def test_by_default_one_port_shows_everything_after_a_login(cluster, program):
     process = cluster.start(program)
     for path in ("/metrics", "/status", "/healthz"):
         assert (await process.get(path)).status_code == 200
     with pytest.raises(httpx2.ConnectError):
         await process.get("/metrics", port=9120, scheme="https")
     assert process.log_level == logging.INFO
+
+
+async def test_plain_metrics_open_no_other_page(cluster, program):
+    process = cluster.start(program, "--plain-metrics")
+    assert (await process.get("/metrics", login=False)).status_code == 200
+    assert (await process.get("/status", login=False)).status_code == 403
+
+
+async def test_no_route_shows_a_stranger_anything(cluster, program, monkeypatch):
+    served = []
+    configure = server.server_config
+    monkeypatch.setattr(server, "server_config", lambda app: served.append(app) or configure(app))
+    process = cluster.start(program)
+    await process.get("/healthz")
+    (application,) = served
+    paths = {route.path for route in application.routes}
+    assert paths >= {"/healthz", "/readyz", "/metrics", "/status"}
+    for path in paths:
+        for query in ("", "?uid=", "?uid=other", "?view=brief", "?service=default/web"):
+            answer = await process.get(path + query, login=False)
+            if path in ("/healthz", "/readyz"):
+                assert answer.text.strip() in ("ok", server.REASON_WITHHELD)
+            else:
+                assert (answer.status_code, answer.json()["reason"]) == (
+                    403,
+                    "OtherPod" if "other" in query else "NotShown",
+                )
+        assert (await process.get(f"{path}/", login=False)).status_code == 404
 
 
 async def test_the_flags_move_and_restrict_the_pages(cluster, program):

@@ -32,7 +32,7 @@ class FakePod:
     """
 
     node: str
-    answer: bytes | Callable[[str], bytes] | int | Literal["hang", "cut", "not shown"]
+    answer: bytes | Callable[[str], bytes] | int | Literal["hang", "cut", "not shown", "other Pod"]
     ready: bool = True
     phase: str = "Running"
     leaving: bool = False
@@ -40,6 +40,7 @@ class FakePod:
 
     def listed(self) -> dict[str, object]:
         metadata: dict[str, object] = {"name": f"{self.component}-{self.node}", "namespace": "metallb-system"}
+        metadata["uid"] = f"uid-{self.component}-{self.node}"
         if self.leaving:
             metadata["deletionTimestamp"] = "2026-11-22T10:00:00Z"
         conditions = [{"type": "Ready", "status": "True" if self.ready else "False"}]
@@ -52,12 +53,13 @@ class FakePod:
 
 @dataclass
 class FakeApi:
-    """What was asked, in order: names of nodes, and the service asked for."""
+    """What was asked, in order: names of nodes, the service asked for, and the login."""
 
     url: str
     kubeconfig: str
     asked: list[str] = field(default_factory=list)
     services: list[str] = field(default_factory=list)
+    logins: list[str] = field(default_factory=list)
 
 
 @contextmanager
@@ -90,6 +92,7 @@ def fake_api(
             pod = by_path[url.path]
             api.asked.append(pod.node)
             query = dict(parse_qsl(url.query))
+            api.logins.append(query.get("uid", ""))
             if "service" in query:
                 api.services.append(query["service"])
             match pod.answer:
@@ -101,6 +104,8 @@ def fake_api(
                 case "not shown":
                     refusal = {"kind": "Status", "reason": "NotShown", "message": "not to 198.18.0.1"}
                     self._send(403, refusal)
+                case "other Pod":
+                    self._send(403, {"kind": "Status", "reason": "OtherPod", "message": "not this Pod's"})
                 case int(code):
                     self._send(code, {"kind": "Status", "message": "no route"})
                 case body:

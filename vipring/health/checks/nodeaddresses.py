@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator
 from cluster.text import shown
 from speaker.decide.diagnosis import parse
 from vipring.health.catalog import Finding
-from vipring.health.snapshot import Snapshot
+from vipring.health.snapshot import UNNAMED_NODE, Snapshot
 from vipring.health.wording.words import of_nodes
 
 
@@ -46,7 +46,11 @@ def taken_addresses(snapshot: Snapshot, unheard: Iterable[str]) -> Iterator[Find
         )
         if foreign:
             remedy += " Give each cluster its own Secret memberlist, so that their rings cannot merge."
-        whose = f"{stranger}, which is no Node of this cluster," if foreign else stranger
+        whose = (
+            f"{stranger}, which is no Node of this cluster,"
+            if foreign and stranger != UNNAMED_NODE
+            else stranger
+        )
         yield of_nodes("NodeDown", [node], f"the speaker of {whose} answers at its IP address", remedy)
 
 

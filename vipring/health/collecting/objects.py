@@ -42,6 +42,7 @@ def pod_facts(pod: RunningPod, *, speaker: bool, failed_mount: str = "") -> PodF
     changes = (each.last_transition_time for each in pod.status.conditions or () if each.type == "Ready")
     return PodFacts(
         name=pod.metadata.name,
+        uid=pod.metadata.uid,
         node=pod.spec.node_name or (_meant_for(pod) if speaker else ""),
         address=pod.status.pod_ip,
         phase=pod.status.phase,

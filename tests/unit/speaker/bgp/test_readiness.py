@@ -1,15 +1,17 @@
 """A new speaker without the BGP sessions of the others."""
 
+import dataclasses
 from dataclasses import replace
 from types import SimpleNamespace
 
 import anyio
+import msgspec
 import pytest
-from prometheus_client import generate_latest
+from prometheus_client import Gauge, generate_latest
 
 from announcer.bgp.session import State
 from cluster.config.resources.statuses import BgpStatus
-from cluster.objects import Node, NodeAddress, NodeStatus, ObjectMeta
+from cluster.objects import Node, NodeAddress, NodeStatus, ObjectMeta, Pod
 from election.order import Order
 from speaker.bgp import startup
 from speaker.bgp.metrics import bgp_metrics
@@ -28,6 +30,8 @@ from tests.resources import RACK, bgp, config, peer, pool
 from tests.unit.speaker.builders import VIP, piece, pod, service
 from tests.unit.speaker.fakes import Bell
 from tests.unit.speaker.states import state as speaker_state
+from tests.unit.vipring.daemon.test_server import pages, served
+from vipring.daemon.login import Login
 
 RACKS = {"n1": "a", "n2": "a", "n3": "b"}
 (PEER,) = config(peer()).peers
@@ -176,6 +180,7 @@ class Others:
 
     def __init__(self):
         self.silent = []
+        self.refused = []
         self.asked = []
         self.send, self.receive = anyio.create_memory_object_stream()
 
@@ -234,6 +239,43 @@ async def test_a_router_that_is_down_for_everybody_blocks_nothing(started):
     assert check.why_not_ready() is None
 
 
+async def test_a_refusal_does_not_pass_the_check(started):
+    check, _, others = started
+    others.refused = ["n2"]
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(check.run, others)
+        for _ in range(4):
+            await others.send.send(None)
+        assert "the speakers on n2 refuse to show their sessions" in sentence(check.why_not_ready())
+        tasks.cancel_scope.cancel()
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("known_by", ["watch", "list", "nothing"])
+async def test_a_scrape_logs_in_with_the_uid_of_the_nodes_pod(known_by):
+    spec = {"nodeName": "n2", "containers": [{"name": "speaker"}]}
+    other = msgspec.convert({"metadata": {"name": "speaker-2", "uid": "of-n2"}, "spec": spec}, Pod)
+
+    async def list_pods(_path, _item):
+        return [other] if known_by == "list" else [], ""
+
+    async def list_page(*_arguments, **_options):
+        return SimpleNamespace(items=[])
+
+    shown = pages(None)
+    Gauge("metallb_bgp_session_up", "", ["peer"], registry=shown.registry).labels(ROUTER).set(1)
+    async with served(dataclasses.replace(shown, login=Login(pod_uid="of-n2", trusts_local=False))) as client:
+        scraper = SessionScraper(
+            SimpleNamespace(list=list_pods, list_page=list_page),
+            namespace="lb",
+            port=client.base_url.port,
+            pods_on=lambda _: [other] if known_by == "watch" else [],
+        )
+        found = await scraper.scrape_until({"n2": "127.0.0.1"}, bool)
+    expected = (None, ["n2"]) if known_by == "nothing" else (OtherSession("n2", ROUTER), [])
+    assert (found, scraper.refused) == expected
+
+
 def test_the_flag_skips_the_check():
     assert StartupCheck(None, dict, skip=True).why_not_ready() is None
 
@@ -245,6 +287,11 @@ async def test_a_node_without_an_address_is_looked_up_in_the_api():
         asked.append(label_selector)
         return SimpleNamespace(items=[SimpleNamespace(status=BgpStatus("n2", "web", "default", ("tor",)))])
 
-    survey = SessionScraper(SimpleNamespace(list_page=list_page), namespace="lb", port=1)
+    survey = SessionScraper(
+        SimpleNamespace(list_page=list_page),
+        namespace="lb",
+        port=1,
+        pods_on=lambda node: [pod("speaker-2", node, "")],
+    )
     assert await survey.scrape_until({"n2": ""}, bool) == OtherSession("n2", "tor", WEB)
     assert (asked, survey.silent) == (["metallb.io/node in (n2)"], ["n2"])

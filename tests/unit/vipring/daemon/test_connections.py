@@ -5,8 +5,10 @@ from __future__ import annotations
 from ipaddress import ip_network
 
 import pytest
+from starlette.requests import Request
 
-from vipring.daemon.connections import Use, is_own, may_read, worst
+from vipring.daemon.connections import Use, is_own, worst
+from vipring.daemon.login import Login
 
 
 def test_the_address_with_most_connections_loses_its_idlest():
@@ -39,14 +41,23 @@ def test_the_node_itself_loses_its_connections_last():
 )
 def test_the_node_itself(client, server, own):
     assert is_own(client, server) is own
-    assert may_read(client, server, []) is own
-    assert may_read(client, server, None)
+
+
+def request_from(client):
+    scope = {
+        "type": "http",
+        "client": (client, 1),
+        "server": ("198.18.0.11", 7472),
+        "headers": [],
+        "query_string": b"",
+    }
+    return Request(scope)
 
 
 def test_networks_that_may_read():
     networks = [ip_network("198.18.0.0/30"), ip_network("2001:2::/64")]
     read = {
-        client: may_read(client, "198.18.0.11", networks)
+        client: Login(status_from=networks).refusal(request_from(client), "/status") is None
         for client in ("198.18.0.1", "::ffff:198.18.0.1", "2001:2::5", "198.18.0.4", "2001:2:0:1::5")
     }
     assert read == {

@@ -153,7 +153,7 @@ def test_the_controllers_status_is_for_those_whom_the_flag_names(monkeypatch):
     shown = []
 
     async def live(pages, *_):
-        shown.append(pages.status_from)
+        shown.append(pages.login.status_from)
 
     monkeypatch.setattr("vipring.daemon.logs.configure", lambda **_: None)
     monkeypatch.setattr(

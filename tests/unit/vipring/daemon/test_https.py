@@ -21,6 +21,7 @@ from prometheus_client import CollectorRegistry
 from structlog.testing import capture_logs
 
 from cluster.api.credentials import Access
+from cluster.objects import Pod
 from speaker.bgp.readiness import OtherSession
 from speaker.bgp.scrape import SessionScraper
 from speaker.status import PeerStatus
@@ -270,10 +271,13 @@ async def test_without_plain_metrics_a_new_speaker_finds_the_bgp_sessions_in_sta
         return SimpleNamespace(items=[])
 
     asked = []
-    pages = Pages(registry=CollectorRegistry(), ready=str, healthy=str, status=status, plain_metrics=False)
+    pages = Pages(registry=CollectorRegistry(), ready=str, healthy=str, status=status, serves_metrics=False)
     with listen(HOST, 0) as listener:
         scraper = SessionScraper(
-            SimpleNamespace(list_page=list_page), namespace="lb", port=listener.getsockname()[1]
+            SimpleNamespace(list_page=list_page),
+            namespace="lb",
+            port=listener.getsockname()[1],
+            pods_on=lambda _: [Pod()],
         )
         async with anyio.create_task_group() as tasks:
             tasks.start_soon(serve, pages, listener)

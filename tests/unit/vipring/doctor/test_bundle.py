@@ -196,7 +196,9 @@ def test_only_the_logs_of_vipring_are_saved(tmp_path):
         for name, args in programs.items()
     ]
     objects = {PODS: {"items": pods}, f"{PODS}/ours/log": b"started", f"{PODS}/metallb/log": SECRET.encode()}
-    seen = Snapshot(speakers=tuple(Speaker(node="n1", pod=PodFacts(name=name)) for name in programs))
+    seen = Snapshot(
+        speakers=tuple(Speaker(node="n1", pod=PodFacts(name=name, uid="login")) for name in programs)
+    )
 
     async def gathered(kubeconfig):
         async with Where(kubeconfig=kubeconfig).client() as client:
@@ -205,6 +207,7 @@ def test_only_the_logs_of_vipring_are_saved(tmp_path):
     with fake_api(tmp_path, objects=objects) as api:
         report = anyio.run(gathered, api.kubeconfig)
     assert (report.logs, [*report.left_out]) == ({"n1/ours": ["started"]}, ["the log of n1/metallb"])
+    assert {speaker.pod.uid for speaker in report.snapshot.speakers} == {""}
 
 
 def test_timeline_refuses_another_version_too(saved):

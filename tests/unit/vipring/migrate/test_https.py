@@ -34,7 +34,19 @@ def test_0_16_keeps_its_port_and_its_certificate():
     new, options, notes = move(old)
     assert options.secure == SecureOptions(port=9120, cert_dir="/etc/metrics", min_version="VersionTLS12")
     assert (new.port, new.secure_port, new.pod["volumes"]) == (7472, 9120, [CERTIFICATE])
-    assert "metrics stay on HTTPS port 9120, and port 7472 serves them without a login" in notes
+    assert "metrics stay on HTTPS port 9120" in notes
+    assert not options.open_metrics
+    assert "VIPRING_POD_UID" in new.env
+
+
+def test_metrics_stay_open_only_if_they_were():
+    old = controller(14)
+    _, options, notes = move(old)
+    assert options.open_metrics
+    assert "until you remove the flag --plain-metrics" in notes
+    old.container["args"].append("--host=localhost")
+    _, options, _ = move(old)
+    assert not options.open_metrics
 
 
 def test_an_earlier_version_has_the_port_only_if_it_had_the_proxy():

@@ -31,7 +31,9 @@ PAGE = [
     'metallb_bgp_session_up{peer="[fe80::1%eth0]:179"} 1.0',
     'metallb_bgp_session_up{peer="eth1:179"} 1.0',
 ]
-STAND_INS = 'sleep() { :; }; kubectl() { case "$*" in *metrics) cat page;; *) echo True;; esac; }\n'
+STAND_INS = (
+    'sleep() { :; }; kubectl() { case "$*" in *"metrics?uid=True") cat page;; *) echo True;; esac; }\n'
+)
 
 
 def add_check(script, node):

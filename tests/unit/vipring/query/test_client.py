@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
 
+import anyio
 import pytest
 from typer.testing import CliRunner
 
-from tests.unit.vipring.fakeapi import FakeApi, FakePod, fake_api, kubeconfig
+from tests.unit.vipring.daemon.test_server import pages, served
+from tests.unit.vipring.fakeapi import PODS, FakeApi, FakePod, fake_api, kubeconfig
 from vipring.cli import app
+from vipring.daemon.login import Login
+from vipring.health.collecting.collect import collect
+from vipring.health.snapshot import UNNAMED_NODE
 from vipring.kube.client import ASK_S, NO_SERVICE, SourceError, Where, fetch_status
 
 RECORDED = json.loads((Path(__file__).parents[1] / "status.json").read_bytes())
@@ -37,6 +43,7 @@ def test_a_hung_and_a_dead_speaker_do_not_stop_it(tmp_path: Path) -> None:
     assert node == "n4"
     assert api.asked == ["n1", "n2", "n3", "n4"]
     assert api.services == ["default/nginx"] * 4
+    assert api.logins == [f"uid-speaker-{node}" for node in api.asked]
     assert [line.partition(":")[0] for line in told] == [
         f"speaker speaker-n{number} on n{number} does not answer" for number in (1, 2, 3)
     ]
@@ -143,3 +150,36 @@ def test_a_speaker_that_does_not_show_its_status_is_passed_over_and_says_why(tmp
         with pytest.raises(SourceError, match=r"^speaker speaker-n2 on n2: not to 198\.18\.0\.1$"):
             fetch(api)
         assert api.asked == ["n1", "n2"]
+
+
+@pytest.mark.system
+async def test_a_url_gets_its_login_from_the_api_server_or_from_the_user(tmp_path: Path) -> None:
+    async def answer(_params: object) -> bytes:
+        return status("n1")
+
+    def node_at(url: str, config: str) -> str:
+        return fetch_status(Where(url=url, kubeconfig=config)).node
+
+    pod = FakePod("n1", 500).listed() | {"status": {"podIP": "127.0.0.1"}}
+    missing = str(tmp_path / "missing")
+    shown = replace(pages(None), status=answer, login=Login(pod_uid="uid-speaker-n1", trusts_local=False))
+    with fake_api(tmp_path, objects={PODS: {"items": [pod]}}) as api:
+        async with served(shown) as client:
+            url = str(client.base_url)
+            assert await anyio.to_thread.run_sync(node_at, url, api.kubeconfig) == "n1"
+            assert await anyio.to_thread.run_sync(node_at, f"{url}?uid=uid-speaker-n1", missing) == "n1"
+            with pytest.raises(SourceError, match=r"needs a login.*run this command on that node"):
+                await anyio.to_thread.run_sync(node_at, url, missing)
+
+
+@pytest.mark.system
+def test_another_pod_at_a_speakers_address_is_not_taken_for_a_missing_right(tmp_path: Path) -> None:
+    other = FakePod("n2", "other Pod")
+    pods = [FakePod("n1", status("n1")), other]
+    listed = [pods[0].listed(), other.listed() | {"status": {"phase": "Running", "podIP": "198.18.0.12"}}]
+    with fake_api(tmp_path, *pods, objects={PODS: {"items": listed}}) as api:
+        speakers = collect(Where(kubeconfig=api.kubeconfig)).speakers
+    assert [(speaker.stranger, speaker.refused) for speaker in speakers] == [
+        ("", False),
+        (UNNAMED_NODE, False),
+    ]

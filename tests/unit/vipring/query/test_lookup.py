@@ -1,4 +1,4 @@
-"""/status?service= explains a Service that the speaker does not watch."""
+"""The commands explain a Service that the speakers do not watch."""
 
 import msgspec
 import pytest
@@ -7,8 +7,10 @@ from chaos.lab.apiserver.faults import Faults
 from chaos.lab.apiserver.server import ApiServer, listening_socket
 from cluster.api.client import ApiClient
 from cluster.api.kubeconfig import kubeconfig_access
-from speaker import lookup
-from tests.unit.speaker.builders import CONFIG, VIP, piece
+from cluster.errors import ClusterError
+from tests.unit.speaker.builders import VIP, piece
+from vipring.kube.lookup import look_up
+from vipring.kube.pods import RunningPod
 
 pytestmark = pytest.mark.system
 
@@ -16,8 +18,7 @@ SERVICES = "/api/v1/namespaces/default/services"
 
 
 @pytest.fixture
-async def asked(tmp_path, monkeypatch):
-    monkeypatch.setattr(lookup, "INTERVAL_S", 0.0)
+async def asked(tmp_path):
     async with ApiServer([listening_socket("127.0.0.1")], seed=1) as server:
         (tmp_path / "kubeconfig").write_text(server.kubeconfig())
         async with ApiClient(kubeconfig_access([tmp_path / "kubeconfig"])) as client:
@@ -39,9 +40,15 @@ async def asked(tmp_path, monkeypatch):
             await client.create(
                 "/apis/discovery.k8s.io/v1/namespaces/default/endpointslices", endpoints, dict
             )
-            made = lookup.ServiceLookup("")
-            made.client = client
-            yield server, lambda key: made.diagnose(key, CONFIG)
+            pool = {"name": "lan", "protocol": "layer2", "addresses": [f"{VIP}/32"]}
+            config = {"config": msgspec.json.encode({"address-pools": [pool]}).decode()}
+            await client.create(
+                "/api/v1/namespaces/default/configmaps",
+                {"metadata": {"name": "config"}, "data": config},
+                dict,
+            )
+            speaker = msgspec.convert({"metadata": {"name": "speaker", "namespace": "default"}}, RunningPod)
+            yield server, lambda key: look_up(client, speaker, key)
 
 
 async def test_the_answers_are_those_of_a_speaker_that_watches_everything(asked):
@@ -62,9 +69,8 @@ async def test_text_that_is_no_name_causes_no_request(asked):
     assert server.audit.count() == before
 
 
-@pytest.mark.parametrize("faults", [Faults(error_code=500), Faults(hang=True)], ids=["error", "hang"])
-async def test_without_the_api_server_the_service_is_unknown(asked, monkeypatch, faults):
+async def test_an_error_is_not_taken_for_a_missing_service(asked):
     server, diagnose = asked
-    monkeypatch.setattr(lookup, "PATIENCE_S", 0.1)
-    server.set_faults(faults)
-    assert await diagnose("default/db") is None
+    server.set_faults(Faults(error_code=500))
+    with pytest.raises(ClusterError):
+        await diagnose("default/db")
