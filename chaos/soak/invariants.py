@@ -30,7 +30,9 @@ _EMPTY_AT_REST: Final = (
     *("in_grace", "avoided_pairs", "rejected_pairs", "dropped", "avoided", "rejected_endpoints"),
     *("refused_pods", "refused_ports", "unanswered_pods", "unanswered_ports", "to_reset"),
 )
-_CAUSED_BY_THE_SOAK: Final = frozenset({("SpeakerRestarting", "warning"), ("PacketLoss", "note")})
+_CAUSED_BY_THE_SOAK: Final = frozenset(
+    {("SpeakerRestarting", "warning"), ("PacketLoss", "note"), ("AddressLost", "note")}
+)
 """These findings outlast their fault by minutes."""
 _ASKED_FORMER: Final = 40
 """The observer asks for so many of the addresses that were given up, the latest first."""

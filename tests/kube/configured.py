@@ -114,6 +114,9 @@ class Cluster:
             )
 
         event = await self.lab.wait(warned, SOON_S, "the Warning ClearAssignment")
+        findings = (await self.vipring("status"))["findings"]
+        (cause,) = (found["cause"] for found in findings if found["id"] == "AddressLost")
+        assert f'IPAddressPool "{pool}"' in cause
         loss = (await self.vipring("timeline", "web"))["losses"][-1]
         assert (loss["address"], loss["edit"], loss["pool"]) == (address, edit, pool)
         return re.search("`kubectl (.*)`", event)[1].split()
