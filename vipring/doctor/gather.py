@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from cluster.api.client import ApiClient
 from cluster.config.resources.kinds import CONFIGURING
 from vipring import __version__
+from vipring.doctor.sharingkeys import objects_without_keys, snapshot_without_keys
 from vipring.health.bundle import Bundle
 from vipring.health.collecting.inspector import Reads, run_reads
 from vipring.health.snapshot import PodFacts, Snapshot
@@ -38,7 +39,8 @@ async def gather(
         left_out |= skipped
         left_out |= await run_reads(log_reads, LOG_WAIT_S, progress)
     objects = sorted(map(reduced, reader.objects), key=lambda tree: (tree["kind"], tree["metadata"]["name"]))
-    state = msgspec.to_builtins([_without_logins(snapshot), journals, left_out])
+    objects = objects_without_keys(objects)
+    state = msgspec.to_builtins([snapshot_without_keys(_without_logins(snapshot)), journals, left_out])
     without = Censor(
         secrets_of(reader.objects), {*names_in(state), *(tree["metadata"]["name"] for tree in objects)}
     )

@@ -32,6 +32,10 @@ _ORDINARY: Final = re.compile(r".{0,5}|[a-z]{6,12}|[A-Z][a-z]{5,11}|[0-9]{6,7}")
 """Matches secrets so short or word-like that a log could contain the same text by chance."""
 _TOKEN: Final = re.compile(r"eyJ[\w-]+\.[\w-]+\.[\w-]*")
 """A JSON Web Token, such as a service account's."""
+_SHARING_KEY: Final = re.compile(
+    r'(?<=the sharing keys differ), and its own is \\?".*?"(?=[;"]|$)', re.MULTILINE
+)
+"""Matches the sharing key in a message of a controller of 0.10.0, also inside a log line's JSON."""
 
 
 def secrets_of(objects: Iterable[Tree]) -> set[str]:
@@ -133,7 +137,8 @@ class Censor:
     def __call__(self, value: Any) -> Any:
         """JSON data with the secrets hidden in its strings."""
         if isinstance(value, str):
-            return _TOKEN.sub(HIDDEN, self._labelled.sub(rf"\1{HIDDEN}", redacted(value, self._distinct)))
+            text = redacted(_SHARING_KEY.sub("", value), self._distinct)
+            return _TOKEN.sub(HIDDEN, self._labelled.sub(rf"\1{HIDDEN}", text))
         if isinstance(value, dict):
             return {key: self(inner) for key, inner in value.items()}
         return [*map(self, value)] if isinstance(value, list | tuple) else value

@@ -4,6 +4,7 @@ import gzip
 import json
 
 import anyio
+import msgspec
 import pytest
 from typer.testing import CliRunner
 
@@ -13,9 +14,11 @@ from tests.unit.vipring.fakeapi import PODS, fake_api
 from vipring.cli import app
 from vipring.doctor.gather import LOG_LINES, gather
 from vipring.health import bundle
+from vipring.health.collecting.objects import service_facts
 from vipring.health.snapshot import PodFacts, Snapshot, Speaker
 from vipring.history.journals import Journals
 from vipring.kube import bundlefile
+from vipring.kube.apitypes import DetailedService
 from vipring.kube.censor import Censor, reduced, secrets_of
 from vipring.kube.client import Where
 from vipring.kube.objects import LAST_APPLIED
@@ -208,6 +211,45 @@ def test_only_the_logs_of_vipring_are_saved(tmp_path):
         report = anyio.run(gathered, api.kubeconfig)
     assert (report.logs, [*report.left_out]) == ({"n1/ours": ["started"]}, ["the log of n1/metallb"])
     assert {speaker.pod.uid for speaker in report.snapshot.speakers} == {""}
+
+
+@pytest.mark.system
+def test_sharing_keys_become_numbers_that_are_equal_for_equal_keys(tmp_path):
+    annotations = {
+        "a": {"metallb.io/allow-shared-ip": SECRET, "metallb.io/address-pool": "lan"},
+        "b": {"metallb.universe.tf/allow-shared-ip": SECRET},
+        "c": {"metallb.io/allow-shared-ip": "another-key"},
+        "d": {"metallb.io/alow-shared-ip": SECRET},
+    }
+    services = [
+        {
+            "metadata": {"namespace": "shop", "name": name, "annotations": own},
+            "spec": {"type": "LoadBalancer"},
+        }
+        for name, own in annotations.items()
+    ]
+    facts = tuple(service_facts(msgspec.convert(service, DetailedService)) for service in services)
+
+    async def gathered(kubeconfig):
+        async with Where(kubeconfig=kubeconfig).client() as client:
+            return await gather(client, Snapshot(services=facts), Journals(), lambda _: None)
+
+    with fake_api(tmp_path, objects={"/api/v1/services": {"items": services}}) as api:
+        report = anyio.run(gathered, api.kubeconfig)
+    assert [list(tree["metadata"]["annotations"].values()) for tree in report.objects] == [
+        ["(hidden value 1)", "lan"],
+        ["(hidden value 1)"],
+        ["(hidden value 2)"],
+        ["(hidden value 1)"],
+    ]
+    assert [service.sharing for service in report.snapshot.services] == ["group 1", "group 1", "group 2", ""]
+
+
+@pytest.mark.parametrize("form", [str, lambda text: json.dumps({"error": text, "level": "warn"})])
+@pytest.mark.parametrize("rest", ["", '; port TCP/80 is in use on "198.18.1.1"'])
+def test_the_sharing_key_in_a_message_of_0_10_0_is_left_out(form, rest):
+    message = f'the sharing keys differ, and its own is "web"{rest}'
+    assert Censor((), ())(form(message)) == form(f"the sharing keys differ{rest}")
 
 
 def test_timeline_refuses_another_version_too(saved):
