@@ -15,7 +15,7 @@ from cluster.api.client import ApiClient
 from cluster.api.reflector import Reflector
 from cluster.api.watch import Change, ObjectSkipped, Recovered, Synced, Trouble, Upserted
 from cluster.api.wire import KubeObject
-from cluster.config.reading import Refusal
+from cluster.config.orphans import GRACE_S
 from cluster.config.resources import lastvalid
 from cluster.config.resources.kinds import BASIC_AUTH, CONFIGURING, POOL, Kind, Resource, Secret
 from cluster.config.sources import Reading, Sources
@@ -40,11 +40,12 @@ class ConfigWatch:
     30 s. The other `metallb.io` kinds are watched once IPAddressPools can be listed. Secrets are watched once a BGP
     peer names one, and Nodes once their labels are needed to check BGP objects for conflicts. Only BGP needs Secrets
     and Nodes, so a missing permission for them blocks nothing. The saved copy of the last valid pools is watched only
-    by a process that starts while the live pools are invalid.
+    once a pool or an advertisement is invalid.
 
     `on_trouble` is called with a kind's plural name when its watch fails, recovers or skips an object. `on_sources` is
     called after every change of the attributes `sources` or `complete`, even if the configuration stays the same.
-    Speakers set `on_every_node`, so that they do not all list the Nodes at once in a large cluster.
+    Speakers set `on_every_node`, so that they follow the saved copy, and do not all list the Nodes at once in a large
+    cluster.
     """
 
     def __init__(
@@ -61,7 +62,7 @@ class ConfigWatch:
         on_every_node: bool = False,
     ) -> None:
         self.namespace = namespace
-        self.sources = Sources(lb_class)
+        self.sources = Sources(lb_class, follows_copy=on_every_node)
         self.reading: Reading | None = None
         self.on_resource: Callable[[], None] = lambda: None
         """Called after every change of a `metallb.io` object, including a change of its status alone."""
@@ -128,7 +129,7 @@ class ConfigWatch:
             )
             self._watch_kind(tasks, POOL)
             while True:
-                await self._news.wait()
+                await self._wait_for_news()
                 if self.reading is not None and (
                     sources.resources[POOL] or self.reading.source == "resources"
                 ):
@@ -145,6 +146,15 @@ class ConfigWatch:
                 self._report_reading_if_decided()
                 self._on_sources()
         raise AssertionError("the loop ends by cancellation alone")
+
+    async def _wait_for_news(self) -> None:
+        """Wait for a change, or for the end of the grace period of a deleted advertisement."""
+        fallback = self.sources.fallback
+        in_grace = bool(fallback.former) and not fallback.holding
+        with anyio.move_on_after(GRACE_S if in_grace else None) as waiting:
+            await self._news.wait()
+        if waiting.cancelled_caught:
+            fallback.end_grace()
 
     def _known(self, *plurals: str) -> bool:
         return (self._listed | self._absent).issuperset(plurals)
@@ -163,25 +173,24 @@ class ConfigWatch:
         if not self._known("configmaps", POOL.plural) or (services_decide and not self._known("services")):
             return
         source = self.sources.select_source()
-        if source == "resources" and not (self.complete and self._has_stored()):
+        if source == "resources" and not (self.complete and self._has_fallback()):
             return
         reading = self.sources.update_reading()
         if reading == self.reading:
             return
-        self.reading = reading
-        if isinstance(reading.found, Refusal) and reading.found.stored:
+        if self.reading is None and self.sources.fallback.holding and self.sources.fallback.stored.pools:
             log.warning("lastValidUsed", configmap=lastvalid.NAME)
+        self.reading = reading
         self._on_reading(reading)
 
-    def _has_stored(self) -> bool:
-        """Whether startup can stop waiting for the ConfigMap that stores the last valid pools.
+    def _has_fallback(self) -> bool:
+        """Whether all is known that decides what replaces an invalid pool or advertisement, if there is one.
 
-        It can if the ConfigMap is not needed, has been read, or could not be read. If it contains pools, startup also
-        waits for the list of Services, whose addresses show whether those pools are outdated.
+        That is the Services' addresses, and the stored copy unless it could not be read.
         """
-        if not self.sources.needs_stored:
+        if not self.sources.holds_addresses:
             return True
-        return self._known(lastvalid.NAME) and (not self.sources.stored.pools or self._known("services"))
+        return self._known("services") and (self._known(lastvalid.NAME) or not self.sources.needs_stored)
 
     async def _watch_stored(self) -> None:
         """Watch the ConfigMap with the last valid pools. It is optional, so failures do not reach `on_trouble`."""
@@ -194,11 +203,13 @@ class ConfigWatch:
 
         def changed(change: Change[ConfigMap]) -> None:
             if isinstance(change, Synced):
+                if not reflector.store:
+                    self.sources.set_stored(None)
                 self._mark_listed(lastvalid.NAME)
                 return
             self.sources.set_stored(change.obj if isinstance(change, Upserted) else None)
-            if self.sources.stored_error:
-                log.warning("lastValidNotRead", error=self.sources.stored_error)
+            if error := self.sources.fallback.stored_error:
+                log.warning("lastValidNotRead", error=error)
             self._news.set()
 
         reflector = Reflector(

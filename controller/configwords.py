@@ -14,8 +14,6 @@ def no_config(refusal: Refusal | None, config_name: str, no_pool: str = "") -> s
     """
     if refusal is None:
         return no_pool or f"there is no configuration, ConfigMap {config_name} is missing"
-    if refusal.source == "resources":
-        return f"there is no configuration, the metallb.io resources are refused: {refusal.error}"
     return f"there is no configuration, ConfigMap {config_name} is refused: {refusal.error}"
 
 
@@ -27,15 +25,12 @@ def no_config_remedy(refusal: Refusal | None, no_pool: str) -> Allocation:
 
 
 def stale_pools(refusal: Refusal | None, config_name: str) -> str:
-    """Return a suffix for allocation errors if the latest pools are refused and older ones are active; else empty.
+    """Return a suffix for allocation errors if the latest ConfigMap is refused and an older one is active; else empty.
 
-    A ConfigMap's error is left out, and so is one about serviceAllocation, because they can name other tenants.
+    The ConfigMap's error is left out, because it can name other tenants.
     """
-    if refusal is None or refusal.bgp_only:
+    if refusal is None or refusal.source == "resources":
         return ""
-    if refusal.source == "resources":
-        detail = "" if "serviceAllocation" in refusal.error else f": {refusal.error}"
-        return f"; the present IPAddressPools are refused{detail}"
     if refusal == MISSING:
         return f"; ConfigMap {config_name} is missing"
     return f"; the present text of ConfigMap {config_name} is refused"
@@ -45,8 +40,8 @@ def stale_event(refusal: Refusal, *, loaded: bool) -> EventFact:
     """Build the Event about a refused configuration. `loaded` is whether an earlier configuration is still active."""
     if refusal.bgp_only:
         rest = "allocation, layer 2 and the valid BGP objects are not affected"
-    elif loaded and refusal.source == "resources":
-        rest = "the last valid pools stay in force, and no change applies until it is corrected"
+    elif refusal.source == "resources":
+        rest = "an invalid object keeps its last valid version or is left out, and the valid ones apply"
     elif loaded:
         rest = "the last good configuration stays in force until the controller is restarted"
     else:

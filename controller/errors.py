@@ -15,6 +15,7 @@ class PendingCode(StrEnum):
     UNKNOWN_POOL = "unknownPool"
     POOL_EXHAUSTED = "poolExhausted"
     NOT_IN_POOL = "notInPool"
+    INVALID_POOL = "invalidPool"
     OTHER = "other"
 
 

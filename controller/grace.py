@@ -6,6 +6,8 @@ A Service that has already lost its address then waits again for its pool before
 Restarts at most double a period. It thus ends before a newly started speaker would stop announcing an address without
 a pool (INFERRED_S in speaker/decide/grace.py). See docs/decisions/039-grace-period.md.
 
+No address is lost while a pool is invalid, because that pool may be the new one, with a typo.
+
 Pure; times are monotonic seconds.
 """
 
@@ -16,6 +18,7 @@ from collections.abc import Sequence
 from cluster.address import Address
 from cluster.annotations import FROM_POOL
 from cluster.objects import Service
+from cluster.text import few
 from controller.outcome import WAITING_FOR_POOL, EventFact, LogFact, Outcome
 
 
@@ -23,12 +26,15 @@ class AllocationGrace:
     """Tracks the grace periods in which Services keep an address that is no longer in any pool.
 
     A `period_s` of 0 disables grace periods. `waiting` maps the key of each Service in a grace period to a message
-    that explains why it waits for a pool.
+    that explains why it waits for a pool. The caller sets `invalid` to the names of the invalid pools.
     """
 
     def __init__(self, period_s: float) -> None:
         self.waiting: dict[str, str] = {}
+        self.invalid: Sequence[str] = ()
         self._period_s = period_s
+        self._keeping: set[str] = set()
+        """The Services in `waiting` that still have an address."""
         self._until: dict[str, float] = {}
         self._latest: dict[str, float] = {}
         """The hard deadline of each Service's grace period, which restarts of the period cannot extend."""
@@ -53,11 +59,16 @@ class AllocationGrace:
         facts = () if key in self.waiting else (LogFact("waitingForPool", {"service": key, "why": why}),)
         self.waiting[key] = why
         if not current:
+            self._keeping.discard(key)
             text = f"{why}: the Service takes no other address for {self._period_s:g} s, in case its pool returns"
             return Outcome(
                 None, error=text, events=(EventFact("Warning", WAITING_FOR_POOL, text),), facts=facts
             )
-        text = f"{why}: the Service keeps it for {self._period_s:g} s, in case a pool for it arrives"
+        self._keeping.add(key)
+        how_long = (
+            f"while a pool is invalid ({few(self.invalid)})" if self.invalid else f"for {self._period_s:g} s"
+        )
+        text = f"{why}: the Service keeps it {how_long}, in case a pool for it arrives"
         first, second = (*current, None)[:2]
         return Outcome(
             first,
@@ -70,17 +81,18 @@ class AllocationGrace:
     def expire(self, now: float, *, paused: bool) -> list[str]:
         """Return the Services whose grace period has expired, and start the timers of new periods.
 
-        The caller sets `paused` while the latest pools are refused, because they may contain the Services' addresses.
-        Nothing expires then, and all timers are reset.
+        The caller sets `paused` while the latest ConfigMap is refused, because it may contain the Services' addresses.
+        Nothing expires then, and all timers are reset. While a pool is invalid, that holds for the Services that still
+        have an address.
         """
-        if paused:
-            self._until.clear()
-            self._latest.clear()
-            return []
-        for key in self.waiting.keys() - self._until.keys():
+        stopped = set(self.waiting if paused else self._keeping if self.invalid else ())
+        for key in stopped:
+            self._until.pop(key, None)
+            self._latest.pop(key, None)
+        for key in self.waiting.keys() - stopped - self._until.keys():
             latest = self._latest.setdefault(key, now + 2 * self._period_s)
             self._until[key] = min(now + self._period_s, latest)
-        ended = [key for key in self.waiting if self._until[key] <= now]
+        ended = [key for key in self.waiting if key not in stopped and self._until[key] <= now]
         self._over.update(ended)
         return ended
 
@@ -97,6 +109,7 @@ class AllocationGrace:
 
     def _end(self, key: str) -> None:
         self.waiting.pop(key, None)
+        self._keeping.discard(key)
         self._until.pop(key, None)
         self._latest.pop(key, None)
         self._over.discard(key)

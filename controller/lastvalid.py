@@ -26,7 +26,7 @@ _APPLY: Final = "application/apply-patch+yaml"
 class LastValidWriter:
     """Keeps the ConfigMap with the last valid pools up to date while this controller is the leader.
 
-    It sends no API request until `want` or `keep` has given it a snapshot of the pools.
+    It sends no API request until `want` has given it a snapshot of the pools.
     """
 
     def __init__(self, client: ApiClient, namespace: str, lease: LeaderElection, rng: random.Random) -> None:
@@ -38,21 +38,26 @@ class LastValidWriter:
             client, self._path, ConfigMap, field_selector=f"metadata.name={NAME}", rng=rng
         )
         self._backoff = Backoff(rng)
+        self._snapshot: LastValid | None = None
         self._wanted = ""
         self._written = ""
         self._error = ""
         self._live = False
-        """Whether the snapshot to store matches the cluster's current pools and L2Advertisements."""
+        """Whether all pools and advertisements are valid, so that every controller wants the same snapshot."""
         self._repair_due = False
         self.repairs = Repairs("ConfigMap", rng)
         self._news = anyio.Event()
 
-    def want(self, valid: LastValid | None) -> None:
-        """Schedule this snapshot of the active pools and L2Advertisements to be stored.
+    def want(self, valid: LastValid | None, *, live: bool) -> None:
+        """Schedule this snapshot of the pools and L2Advertisements in force to be stored.
 
-        Pass None while the cluster's objects are invalid or inactive. The stored snapshot is then kept.
+        `live` is whether none of them is invalid. With None, the stored snapshot is kept.
         """
-        self._live = valid is not None
+        live &= valid is not None
+        if (valid, live) == (self._snapshot, self._live):
+            return
+        self._snapshot = valid
+        self._live = live
         if valid is None:
             return
         self.repairs.changed()
@@ -64,12 +69,6 @@ class LastValidWriter:
         if text != self._wanted:
             self._wanted = text
             self._news.set()
-
-    def keep(self, copy: LastValid) -> None:
-        """Remember a snapshot that was read from the ConfigMap, to write it back if the ConfigMap gets deleted."""
-        self._wanted = encoded(copy)
-        self._written = self._wanted
-        self._news.set()
 
     async def run(self) -> Never:
         """Run until cancelled."""
@@ -109,8 +108,8 @@ class LastValidWriter:
     def _is_changed(self) -> bool:
         """Whether a user, or the controller of another load balancer class, has changed or deleted the ConfigMap.
 
-        While the cluster's pools are invalid, a changed snapshot is left alone, because another controller may have
-        stored a newer version.
+        While a pool or an advertisement is invalid, a changed snapshot is left alone, because another controller may
+        have stored a newer version.
         """
         present = text_in(self._present.store.get(self._key))
         return self._present.synced and present != self._wanted and (self._live or not present)

@@ -13,7 +13,6 @@ import anyio
 from cluster.api.batches import Batches
 from cluster.api.client import ApiClient
 from cluster.api.events import EventRecorder, reference
-from cluster.config.reading import applicable
 from cluster.config.resources.kinds import POOL, STATE, Kind, Resource
 from cluster.config.resources.statuses import Checked, Condition, PoolStatus, state_of
 from cluster.config.resources.whole import Finding, Resources, Verdict
@@ -36,19 +35,13 @@ def statuses(
 
     `unused` says why the resources are not the active configuration, or is empty.
     """
-    errors = _by_object(verdict.errors)
+    errors = _by_object((*verdict.errors, *verdict.effects))
     remarks = _by_object(verdict.remarks)
-    refused = (
-        ""
-        if applicable(verdict.found)
-        else f"changes are not applied while this is invalid: {verdict.errors[0].line}"
-    )
     for kind, objects in resources.items():
         for name, resource in objects.items():
             messages = {
                 "ConfigurationError": errors.get((kind, name)),
                 "NotInForce": unused,
-                "Waiting": refused,
                 "NoEffect": remarks.get((kind, name)),
             }
             reason, message = next(

@@ -19,7 +19,7 @@ from cluster.annotations import (
 )
 from cluster.objects import Service
 from cluster.remedies.allocation import Allocation
-from cluster.services.families import missing_version, needs_both, version_in, versions_of
+from cluster.services.families import Version, missing_version, needs_both, version_in, versions_of
 from cluster.services.sharing import backend_key, sharing_key
 from cluster.services.slim import DEPRECATED_PREFIX
 from cluster.services.status import displaced
@@ -225,9 +225,11 @@ def awaited_pool(service: Service, current: Sequence[Address], allocator: Alloca
 
     A non-empty result justifies a grace period, in which the Service keeps the address in case a suitable pool
     appears. So the result is also empty if the Service would give the address up anyway, for example because it
-    requests another address or another existing pool.
+    requests another address or another existing pool. A request that only an invalid pool could meet is an exception.
     """
     asked = first_annotation(service, POOL_ANNOTATIONS)[1] if allocator.source == "resources" else ""
+    if why := _awaited_correction(service, current, asked, allocator):
+        return why
     astray = {
         address: where for address in current if (where := _misplaced(service, address, asked, allocator))
     }
@@ -241,6 +243,28 @@ def awaited_pool(service: Service, current: Sequence[Address], allocator: Alloca
     return next(
         (f'"{address}" is {where}' for address, where in astray.items() if address.version in wanted), ""
     )
+
+
+def _awaited_correction(
+    service: Service, current: Sequence[Address], asked: str, allocator: Allocator
+) -> str:
+    """Return why the Service's request cannot be met until an invalid pool is corrected, or "" if it need not wait."""
+    if not allocator.invalid or not current or obstacle_of(service):
+        return ""
+    if asked in allocator.invalid:
+        for address in current:
+            if allocator.pool_at(address) != asked:
+                return f'"{address}" is not in pool "{shown(asked)}", which is invalid'
+    with contextlib.suppress(AllocationError):
+        for address in requested_addresses(service):
+            invalid = (
+                None
+                if address in current or allocator.covers(address)
+                else allocator.invalid.listing(address)
+            )
+            if invalid is not None:
+                return f'"{current[0]}" is to give way to "{address}" of pool "{shown(invalid)}", which is invalid'
+    return ""
 
 
 def keep_requested(service: Service, allocator: Allocator) -> None:
@@ -411,15 +435,17 @@ def _allocate_with(
     service: Service, requested: Sequence[Address], terms: Terms, allocator: Allocator
 ) -> tuple[Address, ...]:
     key = service.metadata.key
+    asked = _asked_pool(service, requested, allocator)
+    if allocator.invalid.is_left_out(asked):
+        raise allocator.invalid.error(f'the Service asks for pool "{shown(asked)}"', asked)
     for address in requested:
         allocator.check(key, address, terms)
     _check_pools(requested, allocator)
     versions = {address.version for address in requested}
     choices = [choice for choice in choices_of(service) if versions.issubset(choice)]
-    asked = _asked_pool(service, requested, allocator)
     pool = allocator.pool_at(requested[0]) if requested else asked
     if not pool:
-        return allocator.choose(key, choices, terms, rounds=allocator.reservations.rounds(service))
+        return _allocate_anywhere(service, choices, terms, allocator)
     if closed := allocator.reservations.bar(pool, service):
         raise AllocationError(closed, remedy=Allocation.POOL_RESERVED, pools=[pool])
     if asked and asked != pool:
@@ -428,7 +454,30 @@ def _allocate_with(
             f"requested address pool {shown(asked)}: it is in pool {pool}",
             remedy=Allocation.WRONG_POOL,
         )
-    return allocator.choose(key, choices, terms, pool, requested)
+    try:
+        return allocator.choose(key, choices, terms, pool, requested)
+    except AllocationError as error:
+        if pool in allocator.invalid:
+            raise allocator.invalid.error(str(error), pool) from None
+        raise
+
+
+def _allocate_anywhere(
+    service: Service, choices: Sequence[Sequence[Version]], terms: Terms, allocator: Allocator
+) -> tuple[Address, ...]:
+    """Assign addresses to a Service that requests nothing. A failure names an invalid pool that is meant for it."""
+    rounds = allocator.reservations.rounds(service)
+    invalid = allocator.invalid
+    try:
+        return allocator.choose(service.metadata.key, choices, terms, rounds=rounds)
+    except AllocationError as error:
+        if (reserving := allocator.reservations.left_out_for(service)) is not None:
+            cause = f'the serviceAllocation of pool "{shown(reserving)}" selects the Service'
+            raise invalid.error(cause, reserving) from None
+        tried = (name for names in rounds for name in names if name in invalid)
+        if (name := next(tried, invalid.open_to_all())) is not None:
+            raise invalid.error(str(error), name) from None
+        raise
 
 
 def _assign_second(

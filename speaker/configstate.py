@@ -41,6 +41,17 @@ class ConfigState:
         """Why the cluster's configuration was rejected, wholly or in part. None if it was not."""
         return None if self._gate.refusal is None else self._gate.refusal.error
 
+    @property
+    def bgp_error(self) -> str | None:
+        """The error because of which speakers that started earlier may have other BGP sessions or routes, if any.
+
+        An invalid pool or L2Advertisement is none, because all speakers take its last valid version from one copy.
+        """
+        refusal = self._gate.refusal
+        if refusal is None:
+            return None
+        return (refusal.bgp_error or None) if refusal.source == "resources" else refusal.error
+
     def take(self, found: Config | Refusal) -> Config | None:
         """Check a newly read configuration. Return it if the caller should apply it, else None.
 

@@ -81,7 +81,9 @@ def stored(*trees):
     # tests/lab/differential imports this file beside a release that lacks the module.
     from cluster.config.resources import lastvalid
 
-    data = {lastvalid.KEY: lastvalid.encoded(sources(*trees).update_reading().valid)}
+    made = sources(*trees)
+    made.update_reading()
+    data = {lastvalid.KEY: lastvalid.encoded(made.fallback.snapshot)}
     metadata = {"name": lastvalid.NAME, "namespace": NAMESPACE}
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data}
 

@@ -329,6 +329,15 @@ class Config:
     source: Source = "configmap"
     ignored: tuple[str, ...] = ()
     host_bits: tuple[str, ...] = ()
+    invalid_pools: tuple[Pool, ...] = ()
+    """The IPAddressPools whose written version is not in force, as far as that can be read. They may overlap.
+
+    `pools` has the last valid version of each under the same name, unless it is left out.
+    """
+    pool_errors: Mapping[str, str] = field(default_factory=dict)
+    """The error of each invalid IPAddressPool, by name."""
+    held: Mapping[Address, Pool] = field(default_factory=dict)
+    """The addresses that stay announced while a pool or an advertisement is invalid, each with the pool to use."""
     names_interfaces: bool = field(init=False, repr=False, compare=False)
     """Whether some L2Advertisement restricts its addresses to certain interfaces."""
     _homes: Lookup[Pool] = field(init=False, repr=False, compare=False)
@@ -347,6 +356,12 @@ class Config:
     def pool(self, name: str) -> Pool | None:
         """The pool of that name."""
         return next((pool for pool in self.pools if pool.name == name), None)
+
+    @property
+    def left_out(self) -> list[Pool]:
+        """The invalid pools of which no version is in force."""
+        in_force = {pool.name for pool in self.pools}
+        return [pool for pool in self.invalid_pools if pool.name not in in_force]
 
     @property
     def pinged(self) -> Iterator[Network]:

@@ -40,11 +40,11 @@ def peer_of(raw: RawPeer, index: int, profiles: Mapping[str, BfdProfile], remark
 
 
 def _checked(raw: RawPeer, path: str) -> Peer:
-    my_asn = bounded(raw.my_asn, f"{path}.my-asn", 0, 2**32 - 1) or 0
-    peer_asn = bounded(raw.peer_asn, f"{path}.peer-asn", 0, 2**32 - 1) or 0
-    if my_asn == 0:
+    my_asn = bounded(raw.my_asn or None, f"{path}.my-asn", 1, 2**32 - 1)
+    peer_asn = bounded(raw.peer_asn or None, f"{path}.peer-asn", 1, 2**32 - 1)
+    if my_asn is None:
         raise ConfigError(f"{path}.my-asn: missing local ASN: must be 1 to 4294967295")
-    if peer_asn == 0:
+    if peer_asn is None:
         raise ConfigError(f"{path}.peer-asn: missing peer ASN: must be 1 to 4294967295")
     address = parse_peer_address(raw.peer_address or "")
     if address is None:

@@ -10,6 +10,7 @@ from ipaddress import IPv4Address, IPv6Address
 from typing import Final
 
 from cluster.address import Address, Network
+from cluster.config.lookup import bounds
 from cluster.errors import ConfigError
 
 # The limit on CIDRs in all pools together. One IPv6 range can expand to 254 CIDRs, so a hostile list needs a cap.
@@ -114,7 +115,7 @@ def find_overlap(prefixes: Iterable[Prefix]) -> tuple[Prefix, Prefix] | None:
 def overlaps(prefixes: Iterable[Prefix]) -> Iterator[tuple[Prefix, Prefix]]:
     """Yield pairs of overlapping prefixes. The second of each pair is the one that comes later in `prefixes`.
 
-    From then on, all prefixes of that second one's pool are ignored. So removing those pools leaves no overlap.
+    Each prefix that overlaps another is in at least one pair, but not every overlapping pair is yielded.
     """
     indexed = sorted(
         enumerate(prefixes),
@@ -123,17 +124,11 @@ def overlaps(prefixes: Iterable[Prefix]) -> Iterator[tuple[Prefix, Prefix]]:
     # The prefix with the highest last address so far, and its index. CIDRs are either nested or disjoint, so the next
     # one in sorted order needs to be compared with just this one.
     reach: tuple[int, Prefix] | None = None
-    left_out: set[str] = set()
     for index, prefix in indexed:
-        if prefix.pool in left_out:
-            continue
-        if reach is not None and reach[1].pool not in left_out:
-            other = reach[1].network
-            if other.version == prefix.network.version and int(prefix.network[0]) <= int(other[-1]):
-                first, second = sorted(((index, prefix), reach), key=lambda item: item[0])
-                yield first[1], second[1]
-                left_out.add(second[1].pool)
-        if prefix.pool not in left_out:
+        if reach is not None and bounds(prefix.network)[0] <= bounds(reach[1].network)[1]:
+            first, second = sorted(((index, prefix), reach), key=lambda item: item[0])
+            yield first[1], second[1]
+        else:
             reach = (index, prefix)
 
 

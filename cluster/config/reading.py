@@ -22,19 +22,17 @@ class Refusal:
     """The reason why a configuration is refused, and the part of it that is still usable.
 
     `error` is one line for logs, statuses and Events. `orphan` is an address in use for which there is no pool. `rest`
-    is the usable part, such as the resources without the invalid ones. A speaker uses `rest` if it has no earlier
-    valid configuration.
+    is the usable part. Of the resources, it has all but the invalid ones, and every process applies it. Of a ConfigMap,
+    a speaker uses it only if it has no earlier valid configuration.
 
-    Two flags make any process apply `rest`. `bgp_only` means that all invalid objects are BGP objects. `stored` means
-    that this process has had no valid configuration, so `rest` was built from the controller's saved copy of the last
-    valid pools.
+    `bgp_only` means that all invalid objects are BGP objects, and `bgp_error` is the error of the first such one.
     """
 
     error: str
     rest: Config | None = None
     source: Source = "configmap"
     bgp_only: bool = False
-    stored: bool = False
+    bgp_error: str = ""
     orphan: Address | None = None
 
 
@@ -55,7 +53,7 @@ def applicable(found: Config | Refusal) -> Config | None:
     """Return the Config to apply, which may be the usable part of a refused one. None means keep the active one."""
     if isinstance(found, Config):
         return found
-    return found.rest if found.bgp_only or found.stored else None
+    return found.rest if found.source == "resources" else None
 
 
 def read_config(config_map: ConfigMap | None, last_good: Config | None = None) -> Config | Refusal:

@@ -23,10 +23,16 @@ class Allocation(Remedy):
     )
     CONFIG_REFUSED = (
         "configRefused",
-        "are refused",
-        "Correct what the configuration's error names, or undo the last change, because no change of the pools applies "
+        "is refused",
+        "Correct what the ConfigMap's error names, or undo the last change, because no change of the ConfigMap applies "
         "until then. Delete a pool only if no Service uses it. The Event configStale in namespace {namespace} has the "
         "whole error.",
+    )
+    INVALID_POOL = (
+        "invalidPool",
+        "is invalid, so",
+        "Correct {pool} in namespace {namespace}, or undo its last change. Its condition Valid has the whole error. "
+        "Delete a pool only if no Service uses it.",
     )
     POOL_EXHAUSTED = (
         "poolExhausted",

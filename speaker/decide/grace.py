@@ -15,6 +15,7 @@ from typing_extensions import override
 
 from cluster.address import Address, Network
 from cluster.annotations import FROM_POOL, reserved_addresses
+from cluster.config.held import with_lost_advertisements
 from cluster.config.model import Advertisement, Config, Pool
 from cluster.config.orphans import GRACE_S, orphans
 from cluster.config.resources.advertisements import Attached
@@ -51,12 +52,21 @@ class ConfigWithGrace(Config):
         return self.kept.get(address) or Config.pool_of(self, address)
 
 
+def with_grace(written: Config, kept: Mapping[Address, Pool]) -> Config:
+    """Return the configuration in which the addresses in `kept` have these pools."""
+    if not kept:
+        return written
+    fields = {field.name: getattr(written, field.name) for field in dataclasses.fields(Config) if field.init}
+    return ConfigWithGrace(**fields, kept=kept)
+
+
 class ConfigGrace:
     """Extends the cluster's configuration so that addresses outlive a deleted pool or advertisement for a while.
 
     `kept` maps those addresses to their former pools. An address whose pool was deleted stays announced until the
     controller removes it from its Service, so all speakers withdraw it together. If a pool loses its last layer 2 or
-    BGP advertisement, the old advertisements still apply to its addresses for GRACE_S.
+    BGP advertisement, the old advertisements still apply to its addresses for GRACE_S. No period runs for the
+    addresses in `Config.held`.
     """
 
     def __init__(self, decider: DecisionState) -> None:
@@ -95,14 +105,18 @@ class ConfigGrace:
         users = dict(self._users()) if written.source == "resources" else {}
         starts = self._starting and listed
         self._starting &= not listed
-        kept: dict[Address, Pool] = {}
-        for address in orphans(written, users):
+        kept = dict(written.held)
+        for address in orphans(written, users.keys() - kept.keys()):
             pool = before.pool_of(address)
             if pool is None and starts and (pool := self._former_pool(address, users[address], written)):
                 self._inferred[address] = now + INFERRED_S
+            if written.invalid_pools:
+                # The controller takes no address away meanwhile.
+                self._inferred.pop(address, None)
             if pool is not None and now < self._inferred.get(address, math.inf):
                 kept[address] = pool
-        self._inferred = {address: end for address, end in self._inferred.items() if address in kept}
+        inferred = kept.keys() - written.held.keys()
+        self._inferred = {address: end for address, end in self._inferred.items() if address in inferred}
         until = {}
         merged = dict[tuple[int, str], Pool]()
         for address in users.keys() - kept.keys():
@@ -111,16 +125,13 @@ class ConfigGrace:
                 continue
             if now < (end := self._until.get(address, now + GRACE_S)):
                 if (id(old), new.name) not in merged:
-                    merged[id(old), new.name] = _with_lost_advertisements(new, old)
+                    merged[id(old), new.name] = with_lost_advertisements(new, old)
                 kept[address] = merged[id(old), new.name]
                 until[address] = end
         self.kept = kept
         self._until = until
         self._due = min((*until.values(), *self._inferred.values()), default=math.inf)
-        if not kept:
-            return written
-        fields = {each.name: getattr(written, each.name) for each in dataclasses.fields(Config) if each.init}
-        return ConfigWithGrace(**fields, kept=kept)
+        return with_grace(written, kept)
 
     def _users(self) -> Iterator[tuple[Address, Service]]:
         for key, service in self._decider.services.items():
@@ -144,10 +155,3 @@ class ConfigGrace:
             if (name in named if named else len(chosen) in (0, len(written.pools)))
         )
         return written.pool(name) or Pool(name, advertisements=tuple(found))
-
-
-def _with_lost_advertisements(new: Pool, old: Pool) -> Pool:
-    lost = (each for each in old.advertisements if each.protocol not in new.protocols)
-    return dataclasses.replace(
-        new, advertisements=(*new.advertisements, *lost), protocol="", bgp_advertisements=()
-    )

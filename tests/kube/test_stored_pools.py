@@ -57,4 +57,10 @@ async def test_an_address_answers_after_all_processes_started_beside_an_invalid_
         await lab.apply([install.echo_service("new")])
         await stage.external_ips(["web", "new"], SOON_S)
         await cluster.shows(STATE, lambda each: each["result"], ["Invalid"] * 3)
-        assert ("error", "ConfigRefused") in await findings()
+        assert ("warning", "ConfigRefused") in await findings()
+
+        sound = install.echo_service("sound")
+        sound["metadata"]["annotations"] = {"metallb.io/address-pool": "sound"}
+        overlapping = pool(name="overlapping", addresses="198.18.1.8/29")
+        await lab.apply([overlapping, pool(name="sound", addresses="198.18.1.16/28"), sound])
+        assert (await stage.external_ips(["web", "sound"], SOON_S))["sound"] == "198.18.1.16"

@@ -10,7 +10,7 @@ from typing import Final
 from cluster.address import Address
 from cluster.config.configmap import DATA_KEY, parse_config
 from cluster.config.document import MAX_TEXT_BYTES
-from cluster.config.model import Config, Source
+from cluster.config.model import Config
 from cluster.config.orphans import refusal_for
 from cluster.config.reading import no_pool
 from cluster.config.resources.kinds import POOL
@@ -173,16 +173,13 @@ def refusal_while_in_use(objects: Objects, config: Config, lb_class: str | None 
     )
 
 
-def without_config(objects: Objects, source: Source = "configmap", lb_class: str = "") -> Iterator[str]:
+def without_config(objects: Objects, lb_class: str = "") -> Iterator[str]:
     """If Services have addresses, yield a warning on what controller and speakers do without a valid configuration."""
     if _has_addresses(objects, lb_class):
-        starting = "those that start later allocate and announce nothing until there is a valid one"
-        if source == "resources":
-            starting = (
-                "a controller that starts later allocates no address and is not ready, "
-                "and a speaker that starts later uses only the valid objects"
-            )
-        yield f"a running controller and running speakers keep the last good configuration, if they had one; {starting}"
+        yield (
+            "a running controller and running speakers keep the last good configuration, if they had one; "
+            "those that start later allocate and announce nothing until there is a valid one"
+        )
 
 
 def without_invalid_bgp(objects: Objects, lb_class: str = "") -> Iterator[str]:

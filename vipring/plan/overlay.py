@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Container, Iterator, Mapping
 from functools import cache
+from ipaddress import ip_address
 from typing import Final
 
 import msgspec
 
 from cluster.annotations import FROM_POOL
-from cluster.objects import LoadBalancerIngress, LoadBalancerStatus, ServiceStatus
+from cluster.config.resources import lastvalid
+from cluster.objects import ConfigMap, LoadBalancerIngress, LoadBalancerStatus, ObjectMeta, ServiceStatus
 from speaker.bgp.plan import RoutePlan, reset_by
 from vipring.plan.objectfiles import Objects
 from vipring.plan.planner import Change, PlanResult, annotated
@@ -41,9 +43,10 @@ def plan_overlay(present: Objects, changed: Objects, plan: Callable[[Objects], P
         if before.source == "resources" and allocation.pool is not None:
             service = annotated(service, {FROM_POOL: allocation.pool})
         changed.services[key] = service
+    _store_last_valid(before, changed)
     after = plan(changed)
-    # A rejected configuration changes nothing, because running processes keep the last valid one.
-    after.changes = [] if after.refused else list(_changes(before, after))
+    # A rejected ConfigMap changes nothing, because running processes keep the last valid one.
+    after.changes = [] if _is_rejected(after) else list(_changes(before, after))
     # An address that was already unannounced before the overlay is only a warning.
     known = set(before.unannounced or ())
     lines = after.unannounced or ()
@@ -52,13 +55,31 @@ def plan_overlay(present: Objects, changed: Objects, plan: Callable[[Objects], P
     if after.bgp_refused:
         after.remarks += [f"once the speakers restart, {line}" for line in new]
     after.unannounced = new if new and not after.bgp_refused else msgspec.UNSET
-    unknown = (before.refused and not before.details.stored) or before.bgp_refused
+    unknown = _is_rejected(before) or before.bgp_refused
     if unknown and not (after.refused or after.bgp_refused):
         after.remarks.append(
             "the present configuration is refused, and no object shows the last good one: "
             "what runs may differ from BEFORE"
         )
     return after
+
+
+def _is_rejected(result: PlanResult) -> bool:
+    """Whether nothing of the configuration applies. An invalid resource affects only itself."""
+    return result.refused and result.source == "configmap"
+
+
+def _store_last_valid(before: PlanResult, changed: Objects) -> None:
+    """Give `changed` the copy that an object falls back to if the change makes it invalid, as the controller would."""
+    details = before.details
+    configured = details.configured
+    if configured is None or configured.snapshot is None:
+        return
+    addresses = (ip_address(ip) for allocation in before.allocations.values() for ip in allocation.ips)
+    pools = {address: pool for address in addresses if (pool := details.config.pool_of(address)) is not None}
+    text = lastvalid.encoded(lastvalid.with_former(configured.snapshot, pools))
+    metadata = ObjectMeta(name=lastvalid.NAME, namespace=configured.namespace)
+    changed.config_maps[metadata.key] = ConfigMap(metadata=metadata, data={lastvalid.KEY: text})
 
 
 def _changes(before: PlanResult, after: PlanResult) -> Iterator[Change]:

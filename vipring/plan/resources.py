@@ -8,7 +8,7 @@ from typing import NamedTuple
 import msgspec
 
 from cluster.config.labelindex import LabelIndex
-from cluster.config.reading import Refusal, no_pool
+from cluster.config.reading import no_pool
 from cluster.config.resources import lastvalid
 from cluster.config.resources.checks import selector
 from cluster.config.resources.fields import LabelSelector
@@ -17,19 +17,23 @@ from cluster.config.resources.whole import Finding
 from cluster.config.sources import Reading, Sources
 from cluster.objects import Namespace, ObjectMeta
 from cluster.services.nearmisses import near_misses
-from cluster.text import shown
+from cluster.text import few, shown
 from vipring.plan.configmap import Chosen
 from vipring.plan.objectfiles import Objects
 from vipring.plan.resourcefiles import Filed
 
 
 class Configured(NamedTuple):
-    """The active configuration, the namespace that it is read from, and errors and warnings about the resources."""
+    """The active configuration, the namespace that it is read from, and errors and warnings about the resources.
+
+    `snapshot` is the copy of the pools in force that a controller would store.
+    """
 
     reading: Reading
     namespace: str
     errors: list[str]
     remarks: list[str]
+    snapshot: lastvalid.LastValid | None
 
 
 def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class: str) -> Configured:
@@ -84,20 +88,19 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
     reading = sources.update_reading()
     verdict = sources.validate_resources()
     errors = [f"{shown(files[error.kind, error.name].file)}: {error.line}" for error in verdict.errors]
-    if isinstance(reading.found, Refusal) and reading.found.stored:
-        remarks.append(
-            "this plan shows the last valid pools and L2Advertisements: "
-            f"processes that start take them from ConfigMap {lastvalid.NAME}"
-        )
-    elif sources.needs_stored and sources.stored_error:
-        remarks.append(f"the stored last valid pools cannot be used: {sources.stored_error}")
-    elif sources.needs_stored and sources.stored.pools:
-        remarks.append(f"the last valid pools in ConfigMap {lastvalid.NAME} are outdated")
+    fallback = sources.fallback
+    if reading.source == "resources":
+        remarks += (effect.line for effect in verdict.effects)
+    if fallback.holding and fallback.stored_error:
+        remarks.append(f"the stored last valid pools cannot be used: {fallback.stored_error}")
+    elif fallback.holding and fallback.former:
+        held = few(sorted(map(str, fallback.former)))
+        remarks.append(f"{held}: announced as before only while a pool or an advertisement is invalid")
     if reading.unused:
         remarks.append(reading.unused)
     if reading.source == "resources" and not errors:
         remarks += _unmatched(objects, list(files.values()))
-    return Configured(reading, home, errors, remarks)
+    return Configured(reading, home, errors, remarks, fallback.snapshot)
 
 
 def _replay_deleted_pools(sources: Sources, deleted: Iterable[Filed]) -> None:

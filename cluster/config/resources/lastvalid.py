@@ -1,6 +1,6 @@
-"""Encodes and restores the copy of the last valid pools and L2Advertisements that the controller stores. Pure.
+"""Encodes and restores the copy of the pools and L2Advertisements in force that the controller stores. Pure.
 
-A process uses the copy if it starts while the live objects are invalid (docs/decisions/058-stored-pools.md).
+An invalid object keeps the version that the copy has (docs/decisions/058-stored-pools.md).
 """
 
 from __future__ import annotations
@@ -11,11 +11,12 @@ from typing import Final, Literal
 import msgspec
 from msgspec.structs import replace
 
+from cluster.address import Address
 from cluster.annotations import SPREAD
-from cluster.config.model import Config
+from cluster.config.held import Held, to_records
+from cluster.config.model import Config, Pool
 from cluster.config.ping import ANNOTATION as PING
 from cluster.config.resources.kinds import L2_ADVERTISEMENT, POOL, DatedMeta, Resource
-from cluster.config.resources.pools import networks_in
 from cluster.config.resources.whole import Resources, read_resources
 from cluster.errors import ConfigError
 from cluster.objects import ConfigMap
@@ -31,15 +32,17 @@ MAX_BYTES: Final = 1_000_000
 """The size limit of the stored JSON. The API server limits a ConfigMap to 1 MiB."""
 
 
-class LastValid(msgspec.Struct, frozen=True, rename="camel"):
-    """A snapshot of pools and L2Advertisements that were valid together, sorted by name.
+class LastValid(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True):
+    """A snapshot of pools and L2Advertisements that were in force together, sorted by name.
 
-    `version` is the format's version. Decoding fails for any value but 1.
+    `version` is the format's version. Decoding fails for any value but 1. `held` has the addresses in use
+    that have lost their pool or an advertisement. vipring 0.10.0 ignores that field.
     """
 
     version: Literal[1]
     pools: tuple[Resource, ...]
     l2_advertisements: tuple[Resource, ...]
+    held: tuple[Held, ...] = ()
 
 
 NOTHING: Final = LastValid(1, (), ())
@@ -57,6 +60,11 @@ def last_valid_of(resources: Resources, config: Config) -> LastValid:
         tuple(_reduced(each, flags[name]) for name, each in sorted(resources[POOL].items())),
         tuple(_reduced(each, {}) for _, each in sorted(resources[L2_ADVERTISEMENT].items())),
     )
+
+
+def with_former(snapshot: LastValid, former: Mapping[Address, Pool]) -> LastValid:
+    """Add to a snapshot the former pool of each address that has lost its pool or an advertisement."""
+    return replace(snapshot, held=to_records(former))
 
 
 def _reduced(resource: Resource, flags: Mapping[str, bool]) -> Resource:
@@ -86,33 +94,19 @@ def decoded(text: str) -> LastValid:
     return stored
 
 
-def surviving(stored: LastValid, live: Resources) -> LastValid:
-    """Return the snapshot without the objects that have since been deleted or recreated with another UID."""
-    pools, advertisements = (
-        [
-            (each, now)
-            for each in objects
-            if (now := live[kind].get(each.metadata.name)) and now.metadata.uid == each.metadata.uid != ""
-        ]
-        for kind, objects in ((POOL, stored.pools), (L2_ADVERTISEMENT, stored.l2_advertisements))
-    )
-    return LastValid(1, tuple(_cautious(*each) for each in pools), tuple(each for each, _ in advertisements))
+def surviving(stored: LastValid, live: Resources) -> Resources:
+    """Return the snapshot's objects, without those that have since been deleted or recreated with another UID.
 
-
-def _cautious(stored: Resource, live: Resource) -> Resource:
-    """Return a pool's saved version, with autoAssign turned off if allocating from it may no longer be wanted.
-
-    That is the case if the pool's current version, `live`, has autoAssign off. It is also the case if `live` lacks
-    some of the saved addresses, which may belong to other machines by now.
+    A live object without a UID comes from a file, and would update the stored one of its name.
     """
-    listed = set(networks_in(live))
-    kept = all(
-        network in listed or any(network[0] in each and network[-1] in each for each in listed)
-        for network in networks_in(stored)
-    )
-    if kept and live.spec.get("autoAssign") is not False:
-        return stored
-    return replace(stored, spec={**stored.spec, "autoAssign": False})
+    return {
+        kind: {
+            name: saved
+            for name, saved in objects.items()
+            if name in live[kind] and live[kind][name].metadata.uid in ("", saved.metadata.uid)
+        }
+        for kind, objects in in_place_of({}, stored).items()
+    }
 
 
 def in_place_of(live: Resources, stored: LastValid) -> Resources:
@@ -122,19 +116,3 @@ def in_place_of(live: Resources, stored: LastValid) -> Resources:
         POOL: {each.metadata.name: each for each in stored.pools},
         L2_ADVERTISEMENT: {each.metadata.name: each for each in stored.l2_advertisements},
     }
-
-
-def lost_advertisement(stored: LastValid, left: LastValid) -> bool:
-    """Whether a stored L2Advertisement was deleted although a pool that it selected still exists.
-
-    `left` is the part of the snapshot `stored` that still exists. Running speakers still use the deleted
-    advertisement, so a speaker that starts from `left` could elect a different node to announce an address.
-    """
-    if len(stored.l2_advertisements) == len(left.l2_advertisements):
-        return False
-    with_all = replace(left, l2_advertisements=stored.l2_advertisements)
-    before, after = (
-        sum(len(each.pools) for each in read_resources(in_place_of({}, one), {}).advertisements)
-        for one in (with_all, left)
-    )
-    return before != after

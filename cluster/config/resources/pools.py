@@ -4,7 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from typing import NamedTuple
+from itertools import islice
+from typing import Final, NamedTuple
+
+import msgspec
 
 from cluster.address import Network
 from cluster.annotations import SPREAD, is_on
@@ -12,10 +15,14 @@ from cluster.config.model import Pool, Reservation
 from cluster.config.ping import ANNOTATION as PING
 from cluster.config.prefixes import MAX_PREFIXES, Prefix, host_bits, largest_blocks, parse_prefixes
 from cluster.config.resources.checks import selectors, spec_of, unique
+from cluster.config.resources.fields import LabelSelector
 from cluster.config.resources.kinds import Resource
 from cluster.config.resources.specs import PoolSpec, ServiceAllocation
+from cluster.config.selectors import LabelRequirement, Selector
 from cluster.errors import ConfigError
 from cluster.text import quoted
+
+TOO_MANY: Final = f"spec.addresses: all pools together must make at most {MAX_PREFIXES} CIDRs"
 
 
 class WrittenPool(NamedTuple):
@@ -59,7 +66,7 @@ def pool_of(resource: Resource, last_good: Pool | None = None) -> WrittenPool:
             ) from None
         count += len(entries[-1])
         if count > MAX_PREFIXES:
-            raise ConfigError(f"spec.addresses: all pools together must make at most {MAX_PREFIXES} CIDRs")
+            raise ConfigError(TOO_MANY)
     allocation = spec.service_allocation
     pool = Pool(
         resource.metadata.name,
@@ -83,6 +90,58 @@ def networks_in(resource: Resource) -> Iterator[Network]:
     for text in entries if isinstance(entries, list) else ():
         with suppress(ValueError):
             yield from parse_prefixes(str(text))
+
+
+def has_unreadable_addresses(resource: Resource) -> bool:
+    """Whether `networks_in` misses some of the addresses that the pool is meant to have."""
+    entries = resource.spec.get("addresses")
+    if not isinstance(entries, list):
+        return True
+    try:
+        for text in entries:
+            parse_prefixes(str(text))
+    except ValueError:
+        return True
+    return False
+
+
+def intended_pool(resource: Resource) -> WrittenPool:
+    """Read as much of an invalid IPAddressPool as possible, to tell which Services it is meant for. Never raises."""
+    spec = resource.spec
+    annotations = resource.metadata.annotations
+    networks = tuple(islice(networks_in(resource), MAX_PREFIXES))
+    allocation = spec.get("serviceAllocation")
+    reservation, priority = (None, 0) if allocation is None else _intended_allocation(allocation)
+    pool = Pool(
+        resource.metadata.name,
+        networks=networks,
+        auto_assign=spec.get("autoAssign") is not False,
+        avoid_buggy_ips=spec.get("avoidBuggyIPs") is True,
+        priority=priority,
+        reservation=reservation,
+        ping=is_on(annotations, PING),
+        spread=is_on(annotations, SPREAD),
+    )
+    return WrittenPool(pool, resource.metadata.labels, [], largest_blocks([network] for network in networks))
+
+
+def _intended_allocation(written: object) -> tuple[Reservation, int]:
+    """Return the reservation and the priority of a `serviceAllocation`, without checking names or duplicates.
+
+    One that cannot be read at all could be meant for any Service, so it admits all.
+    """
+    try:
+        raw = msgspec.convert(written, ServiceAllocation)
+        by_namespace = tuple(map(_unchecked, raw.namespace_selectors))
+        by_service = tuple(map(_unchecked, raw.service_selectors))
+    except msgspec.ValidationError:
+        return Reservation(), 0
+    return Reservation(frozenset(raw.namespaces), by_namespace, by_service), raw.priority
+
+
+def _unchecked(raw: LabelSelector) -> Selector:
+    expressions = msgspec.convert(raw.match_expressions, tuple[LabelRequirement, ...], from_attributes=True)
+    return Selector(tuple(sorted(raw.match_labels.items())), expressions)
 
 
 def _reservation(raw: ServiceAllocation) -> Reservation:

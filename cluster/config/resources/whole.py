@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 from types import MappingProxyType
@@ -11,15 +11,16 @@ from typing import Final, NamedTuple, TypeVar
 
 from cluster.annotations import bad_values, ignored
 from cluster.config import nexthops
+from cluster.config.labelindex import LabelIndex
 from cluster.config.model import (
     Advertisement,
     BgpAdvertisement,
     Config,
     LargeCommunity,
+    Layer2Advertisement,
     Peer,
     Pool,
 )
-from cluster.config.prefixes import MAX_PREFIXES, overlaps
 from cluster.config.reading import Refusal
 from cluster.config.resources.advertisements import Attached, aliases_of, bgp_of, layer2_of, pool_labels
 from cluster.config.resources.conflicts import Conflicts, Nodes, preference_claim, session_claim
@@ -36,7 +37,8 @@ from cluster.config.resources.kinds import (
 )
 from cluster.config.resources.lastgood import LastGood, Routed, fits, select_usable
 from cluster.config.resources.peers import peer_of, profile_of
-from cluster.config.resources.pools import WrittenPool, pool_of
+from cluster.config.resources.poolchoice import InUse, choose_pools
+from cluster.config.resources.pools import WrittenPool, intended_pool, pool_of
 from cluster.config.resources.remarks import warnings_for
 from cluster.errors import ConfigError
 from cluster.text import few, quoted, shown
@@ -46,6 +48,7 @@ Resources = Mapping[Kind, Mapping[str, Resource]]
 """The `metallb.io` objects of a namespace, keyed by kind and then by name."""
 _BGP_KINDS: Final = (PEER, BGP_ADVERTISEMENT, BFD_PROFILE, COMMUNITY)
 _NOTHING: Final = LastGood()
+_NO_VERSIONS: Final[Resources] = MappingProxyType({})
 
 
 class Finding(NamedTuple):
@@ -62,19 +65,38 @@ class Finding(NamedTuple):
 
 
 class Verdict(NamedTuple):
-    """The result of validating all resources. `found` is a Refusal if there are `errors`.
+    """The result of validating all resources. `config` is what applies, even if there are `errors`.
 
     `remarks` are warnings about accepted settings that have no effect. Pass `last_good` to the next `read_resources`
-    call. `needs_nodes` is true if a conflict check depended on the Nodes' labels. `advertisements` has all valid
-    advertisements, even those that select no pool.
+    call. `needs_nodes` is true if a conflict check depended on the Nodes' labels. `advertisements` has all
+    advertisements in force, even those that select no pool. `in_force` has the versions of the pools and
+    L2Advertisements that apply, and `effects` says for each invalid one which version that is.
     """
 
-    found: Config | Refusal
+    config: Config
     errors: tuple[Finding, ...]
     remarks: tuple[Finding, ...]
-    last_good: LastGood = _NOTHING
-    needs_nodes: bool = False
-    advertisements: tuple[Attached[Advertisement], ...] = ()
+    last_good: LastGood
+    needs_nodes: bool
+    advertisements: tuple[Attached[Advertisement], ...]
+    in_force: Resources
+    effects: tuple[Finding, ...]
+
+    @property
+    def found(self) -> Config | Refusal:
+        """The configuration, within a Refusal if there are errors."""
+        if not self.errors:
+            return self.config
+        others = len(self.errors) - 1
+        more = f" (and {others} more: see ConfigurationState controller)" if others else ""
+        bgp_only = all(error.kind in _BGP_KINDS for error in self.errors)
+        bgp_error = next((error.line for error in self.errors if error.kind in _BGP_KINDS), "")
+        return Refusal(self.errors[0].line + more, self.config, "resources", bgp_only, bgp_error)
+
+    @property
+    def holds_addresses(self) -> bool:
+        """Whether a pool or an advertisement is invalid, so that addresses in use stay announced as they were."""
+        return any(error.kind in (POOL, L2_ADVERTISEMENT, BGP_ADVERTISEMENT) for error in self.errors)
 
 
 def read_resources(
@@ -82,31 +104,31 @@ def read_resources(
     secrets: Mapping[str, Secret],
     nodes: Collection[Mapping[str, str]] = (),
     last_good: LastGood = _NOTHING,
+    last_versions: Resources = _NO_VERSIONS,
+    in_use: InUse = tuple,
 ) -> Verdict:
-    """Validate the resources and build their configuration. Never raises.
+    """Validate the resources and build their configuration, in which an invalid object affects only itself.
 
-    `nodes` has the labels of each Node, if known. If two objects conflict, both get an error, and one (usually the
-    newer) is omitted from the usable part, `Refusal.rest`. In that part, an invalid BGP object or annotation keeps its
-    value from `last_good`.
+    `nodes` has the labels of each Node, if known. An invalid pool or L2Advertisement keeps its version from
+    `last_versions`, and an invalid BGP object or annotation its value from `last_good`. Without one, it is left out.
+    If two objects conflict, both get an error. Of two pools, the one with an address `in_use` then stays, and
+    otherwise the older object does. Never raises.
     """
-    reader = _Reader(resources, secrets, nodes, last_good)
-    config, applied = reader.read_all()
-    # Errors in pools and L2Advertisements sort first, because they make the whole configuration invalid.
+    reader = _Reader(resources, secrets, nodes, last_good, last_versions)
+    config, applied = reader.read_all(in_use)
+    # Errors in pools and L2Advertisements sort first, because only the first error is shown everywhere.
     errors = tuple(sorted(reader.errors, key=lambda error: error.kind in _BGP_KINDS))
-    bgp_only = all(error.kind in _BGP_KINDS for error in errors)
-    remarks = (*reader.ignored, *reader.host_bits, *(reader.remarks if bgp_only else ()))
+    remarks = (*reader.ignored, *reader.host_bits, *reader.remarks)
     config = dataclasses.replace(
         config,
         remarks=tuple(remark.line for remark in remarks),
         ignored=tuple(remark.line for remark in reader.ignored),
         host_bits=tuple(remark.line for remark in reader.host_bits),
     )
-    found: Config | Refusal = config
-    if errors:
-        more = f" (and {len(errors) - 1} more: see ConfigurationState controller)" if len(errors) > 1 else ""
-        found = Refusal(errors[0].line + more, config, "resources", bgp_only)
-    last_good = applied if bgp_only else last_good
-    return Verdict(found, errors, remarks, last_good, reader.nodes.needed, reader.advertisements)
+    effects = tuple(reader.effects())
+    return Verdict(
+        config, errors, remarks, applied, reader.nodes.needed, reader.advertisements, reader.in_force, effects
+    )
 
 
 class _Reader:
@@ -116,11 +138,14 @@ class _Reader:
         secrets: Mapping[str, Secret],
         nodes: Collection[Mapping[str, str]],
         last_good: LastGood,
+        last_versions: Resources,
     ) -> None:
         self._resources = resources
         self._secrets = secrets
         self.nodes = Nodes(nodes)
         self._last = last_good
+        self._last_versions = last_versions
+        self.in_force: dict[Kind, dict[str, Resource]] = {POOL: {}, L2_ADVERTISEMENT: {}}
         self.errors: list[Finding] = []
         self.remarks: list[Finding] = []
         self.ignored: list[Finding] = []
@@ -129,15 +154,15 @@ class _Reader:
         self._in_conflict: set[tuple[Kind, str]] = set()
         self.advertisements: tuple[Attached[Advertisement], ...] = ()
 
-    def read_all(self) -> tuple[Config, LastGood]:
+    def read_all(self, in_use: InUse) -> tuple[Config, LastGood]:
         """Build the configuration and the next fallback, and record all errors and warnings. Call it once."""
-        written = self._read_pools()
+        written = self._read_pools(in_use)
         aliases = self._read_aliases()
         hops = self._read_next_hops()
         sessions = self._read_peers()
         peers = self._assign_next_hops(sessions, hops)
         labelled = pool_labels(written)
-        layer2 = self._parse_all(L2_ADVERTISEMENT, lambda resource: layer2_of(resource, written, labelled))
+        layer2 = self._read_layer2(written, labelled)
         bgp = self._parse_all(
             BGP_ADVERTISEMENT, lambda resource: bgp_of(resource, written, aliases, labelled)
         )
@@ -153,15 +178,31 @@ class _Reader:
             dataclasses.replace(written[name].pool, advertisements=tuple(found))
             for name, found in attached.items()
         )
-        self._warn_of_unknown_pools(L2_ADVERTISEMENT, layer2, written)
-        self._warn_of_unknown_pools(BGP_ADVERTISEMENT, bgp, written)
+        self._warn_of_unknown_pools(L2_ADVERTISEMENT, layer2)
+        self._warn_of_unknown_pools(BGP_ADVERTISEMENT, bgp)
         self._warn_of_unreached_peers(bgp, peers)
         self.remarks += [Finding(POOL, pool.name, text) for pool in pools for text in _idle(pool, peers)]
         plain = {name: value for name, value in aliases.items() if isinstance(value, int)}
         config = Config(
-            pools, tuple(peers[name] for name in sorted(peers)), MappingProxyType(plain), source="resources"
+            pools,
+            tuple(peers[name] for name in sorted(peers)),
+            MappingProxyType(plain),
+            source="resources",
+            invalid_pools=self._read_invalid_pools(aliases),
+            pool_errors={error.name: error.text for error in self.errors if error.kind is POOL},
         )
         return config, LastGood(sessions, hops, aliases, routed)
+
+    def effects(self) -> Iterator[Finding]:
+        """Say for each invalid pool and L2Advertisement which of its versions applies. Call `read_all` first."""
+        for kind, applied in self.in_force.items():
+            for name in sorted(self._invalid(kind)):
+                if name not in applied:
+                    yield Finding(kind, name, "it is left out")
+                elif applied[name] is self._resources[kind][name]:
+                    yield Finding(kind, name, "it is in force nevertheless")
+                else:
+                    yield Finding(kind, name, "its last valid version stays in force")
 
     def _oldest_first(self, kind: Kind) -> dict[str, Resource]:
         found = sorted(self._resources.get(kind, {}).values(), key=lambda resource: resource.metadata.age)
@@ -200,34 +241,57 @@ class _Reader:
         for blamed, other in ((younger, older), (older, younger)):
             self._record_conflict(kind, blamed, f"{before} {kind.name} {shown(other)}{after}")
 
-    def _read_pools(self) -> dict[str, WrittenPool]:
-        pools = {}
-        count = 0
-        last = {name: routed.pool for name, routed in self._last.routed.items()}
-        parsed = self._parse_all(POOL, lambda resource: pool_of(resource, last.get(resource.metadata.name)))
+    def _read_pools(self, in_use: InUse) -> dict[str, WrittenPool]:
+        """Return the pools in force, oldest first."""
+        live = self._oldest_first(POOL)
+        before = {name: routed.pool for name, routed in self._last.routed.items()}
+        parsed = self._parse_all(POOL, lambda resource: pool_of(resource, before.get(resource.metadata.name)))
         for name, written in parsed.items():
             self.host_bits += [Finding(POOL, name, text) for text in written.host_bits]
-            if count + len(written.pool.networks) > MAX_PREFIXES:
-                text = f"spec.addresses: all pools together must make at most {MAX_PREFIXES} CIDRs"
-                self.errors.append(Finding(POOL, name, text))
-            else:
-                pools[name] = written
-                count += len(written.pool.networks)
-        for older, younger in overlaps(
-            [prefix for written in pools.values() for prefix in written.prefixes()]
-        ):
-            for blamed, other in ((younger, older), (older, younger)):
-                text = (
-                    f"{shown(blamed.written)} overlaps with {shown(other.written)} "
-                    f"of IPAddressPool {shown(other.pool)}"
-                )
-                self._record_conflict(
-                    POOL,
-                    blamed.pool,
-                    f"{blamed.path}: {text}: an address must be listed once, so shrink one of the two entries",
-                )
-            del pools[younger.pool]
-        return pools
+        saved = self._last_versions.get(POOL, {})
+        choice = choose_pools(
+            list(live), parsed, lambda: {name: pool_of(saved[name]) for name in saved}, in_use
+        )
+        self.errors += [Finding(POOL, name, text) for name, text in choice.errors.items()]
+        for name, chosen in choice.pools.items():
+            self.in_force[POOL][name] = live[name] if chosen is parsed.get(name) else saved[name]
+        return choice.pools
+
+    def _read_layer2(
+        self, pools: Mapping[str, WrittenPool], labelled: LabelIndex
+    ) -> dict[str, Attached[Layer2Advertisement]]:
+        """Return the L2Advertisements in force."""
+        found = self._parse_all(L2_ADVERTISEMENT, lambda resource: layer2_of(resource, pools, labelled))
+        in_force = self.in_force[L2_ADVERTISEMENT]
+        in_force.update((name, self._resources[L2_ADVERTISEMENT][name]) for name in found)
+        for name, saved in self._last_versions.get(L2_ADVERTISEMENT, {}).items():
+            if name not in found:
+                found[name] = layer2_of(saved, pools, labelled)
+                in_force[name] = saved
+        return found
+
+    def _read_invalid_pools(self, aliases: Mapping[str, int | LargeCommunity]) -> tuple[Pool, ...]:
+        """Return the pools whose written version is not in force, with the advertisements that would select them."""
+        intended = {
+            name: intended_pool(resource)
+            for name, resource in sorted(self._resources.get(POOL, {}).items())
+            if self.in_force[POOL].get(name) is not resource
+        }
+        if not intended:
+            return ()
+        selecting: list[Attached[Advertisement]] = [
+            layer2_of(resource, intended) for _, resource in sorted(self.in_force[L2_ADVERTISEMENT].items())
+        ]
+        for _, resource in sorted(self._resources.get(BGP_ADVERTISEMENT, {}).items()):
+            with suppress(ConfigError):
+                selecting.append(bgp_of(resource, intended, aliases))
+        return tuple(
+            dataclasses.replace(
+                written.pool,
+                advertisements=tuple(found.advertisement for found in selecting if name in found.pools),
+            )
+            for name, written in intended.items()
+        )
 
     def _read_aliases(self) -> dict[str, int | LargeCommunity]:
         """Collect the BGP community aliases of all Community objects, including the valid entries of invalid objects.
@@ -372,16 +436,15 @@ class _Reader:
                 )
                 self.remarks.append(Finding(BGP_ADVERTISEMENT, name, text))
 
-    def _warn_of_unknown_pools(
-        self, kind: Kind, found: Mapping[str, Attached[Advertisement]], pools: Collection[str]
-    ) -> None:
+    def _warn_of_unknown_pools(self, kind: Kind, found: Mapping[str, Attached[Advertisement]]) -> None:
+        pools = self._resources.get(POOL, {})
         for name in sorted(found):
             _, chosen, named = found[name]
             if unknown := [pool_name for pool_name in named if pool_name not in pools]:
                 self.remarks.append(
                     Finding(kind, name, f"spec.ipAddressPools: no IPAddressPool is called {few(unknown)}")
                 )
-            elif not chosen:
+            elif not chosen and len(self.in_force[POOL]) == len(pools):
                 self.remarks.append(Finding(kind, name, "selects no IPAddressPool"))
 
 

@@ -88,10 +88,10 @@ def test_a_service_that_asks_for_something_else_does_not_wait(wish):
     assert cluster.run_and_read_ips(0) == [B0]
 
 
-def test_the_period_does_not_run_while_the_pools_are_refused():
+def test_the_period_does_not_run_while_a_pool_is_invalid():
     cluster = Cluster(resources(A), service())
     cluster.apply(resources(B))
-    cluster.apply(Refusal("overlap", resources(B), "resources"))
+    cluster.apply(Refusal("overlap", Config((B,), source="resources", invalid_pools=(A,)), "resources"))
     assert cluster.run_and_read_ips(2 * GRACE_S) == [A0]
     assert cluster.apply(Refusal("no Secret", resources(B), "resources", bgp_only=True)) == [A0]
     assert cluster.run_and_read_ips(GRACE_S) == [B0]

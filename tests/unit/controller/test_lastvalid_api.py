@@ -6,7 +6,7 @@ from structlog.testing import capture_logs
 
 from chaos import install
 from cluster import configwatch, statusobjects
-from cluster.config.resources.kinds import POOL, STATE
+from cluster.config.resources.kinds import L2_ADVERTISEMENT, POOL, STATE
 from cluster.config.resources.lastvalid import NAME, decoded, text_in
 from cluster.errors import ApiError, ConfigError
 from cluster.objects import ConfigMap
@@ -38,6 +38,12 @@ async def copy_has(bench, names):
     await until(there)
 
 
+async def break_pool(bench):
+    await bench.admin.patch(
+        f"{POOL.path(SYSTEM)}/a", {"spec": {"addresses": ["198.18.1.9-198.18.1.1"]}}, dict
+    )
+
+
 async def test_a_controller_that_starts_allocates_from_the_stored_pools(bench):
     await bench.service("a")
     async with controller(bench):
@@ -58,11 +64,28 @@ async def test_a_controller_that_started_from_the_copy_restores_it(bench, monkey
     monkeypatch.setattr(statusobjects, "AGAIN_S", 0.05)
     async with controller(bench):
         await copy_has(bench, ["a"])
-    await create(bench, pool(name="0"))
+    await break_pool(bench)
     async with controller(bench) as made:
         await says(made, lambda said: said.config.loaded)
         await bench.admin.delete(f"{MAPS}/{NAME}")
         await copy_has(bench, ["a"])
+
+
+async def test_a_deleted_advertisement_leaves_the_copy_after_the_grace_period(bench, monkeypatch):
+    async def holds(count):
+        found, _ = await bench.admin.list(MAPS, ConfigMap, field_selector=f"metadata.name={NAME}")
+        return len(decoded(text_in(found[0])).held) == count
+
+    monkeypatch.setattr(configwatch, "GRACE_S", 0.05)
+    await bench.service("a")
+    async with controller(bench):
+        await copy_has(bench, ["a"])
+        await bench.addresses_become({"a": ["198.18.1.0"]})
+        await create(bench, l2("ipAddressPools: [a, a]", "new"))
+        await bench.admin.delete(f"{L2_ADVERTISEMENT.path(SYSTEM)}/a")
+        await until(lambda: holds(1))
+        await bench.admin.delete(f"{L2_ADVERTISEMENT.path(SYSTEM)}/new")
+        await until(lambda: holds(0))
 
 
 async def test_the_copy_is_repaired_and_emptied_when_it_would_not_fit(bench, monkeypatch):
@@ -92,7 +115,7 @@ async def test_without_the_right_to_store_allocation_goes_on(bench):
 async def test_a_start_does_not_hang_on_the_copy(bench, monkeypatch, refused):
     async with controller(bench):
         await copy_has(bench, ["a"])
-    await create(bench, pool(name="0"))
+    await break_pool(bench)
     list_page = type(bench.admin).list_page
     allowed = anyio.Event()
 
@@ -108,6 +131,6 @@ async def test_a_start_does_not_hang_on_the_copy(bench, monkeypatch, refused):
     async with controller(bench) as made:
         await says(made, lambda said: said.ready and said.config.stale)
         said = await status(made)
-        assert (said.config.loaded, said.api_errors) == (False, {})
+        assert (list(said.pools), said.api_errors) == ([], {})
         allowed.set()
-        await says(made, lambda said: said.config.loaded)
+        await says(made, lambda said: len(said.pools) == 1)

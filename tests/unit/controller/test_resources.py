@@ -9,6 +9,7 @@ from cluster.config.model import Config
 from cluster.config.reading import Refusal
 from controller.metrics import Counts, LeaderState, registry
 from controller.reconcile import Reconciler
+from tests.unit.controller import simulated
 from tests.unit.controller.builders import dual, kept, patched, pool, resources, service, team
 
 A0 = "198.18.1.0"
@@ -278,13 +279,12 @@ def test_only_the_own_class_is_served(flag, field, served):
     assert Cluster(resources(A), service(loadBalancerClass=field), lb_class=flag).writes == served
 
 
-def test_refused_resources_move_no_address_since_speakers_would_not_follow():
-    refusal = Refusal("faulty", resources(B), "resources")
-    started = Cluster(refusal, WEB)
-    running = Cluster(resources(A), WEB, service("x", loadBalancerIP=C0))
-    running.core.take_config(refusal)
-    assert started.ips == []
-    assert running.settle() == [A0]
+def test_an_invalid_pool_moves_no_address():
+    refusal = Refusal("faulty", Config((B,), source="resources", invalid_pools=(A,)), "resources")
+    started = simulated.Cluster(refusal, service(ingress=[A0]))
+    running = simulated.Cluster(resources(A), service(), service("x", loadBalancerIP=C0))
+    running.apply(refusal)
+    assert started.run_and_read_ips(3600) == running.run_and_read_ips(3600) == [A0]
     for core in (started.core, running.core):
         assert core.config_error == "faulty"
         assert "ConfigMap" not in str([event for _, event in core.reminders()])

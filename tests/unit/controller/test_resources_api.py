@@ -86,12 +86,13 @@ async def test_a_service_learns_that_no_speaker_can_be_created(bench, monkeypatc
     assert f"namespace {SYSTEM} pod-security.kubernetes.io/enforce=privileged" in event.message
 
 
-async def test_a_pool_that_nobody_has_counted_shows_no_counts(bench):
-    await create(bench, pool(), l2("ipAddressPools: [a, a]"))
+async def test_a_pool_that_is_left_out_says_so_and_shows_no_counts(bench):
+    await create(bench, pool(addresses="198.18.1.0/24, 198.18.1.0/25"), l2())
     async with controller(bench):
         found = await status_of(bench, POOL)
-        assert (list(found), found["conditions"][0]["reason"]) == (["conditions"], "Waiting")
-        await bench.admin.delete(f"{KINDS['L2Advertisement'].path(SYSTEM)}/a")
+        assert list(found) == ["conditions"]
+        assert found["conditions"][0]["message"].endswith("; it is left out")
+        await bench.admin.patch(f"{POOL.path(SYSTEM)}/a", {"spec": pool()["spec"]}, dict)
         await status_of(bench, POOL, lambda each: each.get("availableIPv4") == 256)
 
 

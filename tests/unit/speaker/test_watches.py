@@ -172,18 +172,20 @@ def test_the_ring_hears_of_a_node_that_is_gone() -> None:
     assert gone == ["n2"]
 
 
-def test_a_speaker_that_starts_with_the_stored_pools_may_own_and_reports_the_error() -> None:
+def test_a_speaker_that_starts_beside_an_invalid_pool_may_own_and_reports_the_error() -> None:
     speaker = state()
     feed = KubernetesWatches(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
     stored = resources.config(resources.pool(), resources.l2())
     speaker.config.partial = True
-    feed.take_reading(Reading(Refusal("overlaps", stored, "resources", stored=True), "resources"))
+    feed.take_reading(Reading(Refusal("overlaps", stored, "resources"), "resources"))
     assert (speaker.decider.config, speaker.config.is_lacking()) == (stored, False)
     assert (config_status(speaker).stale, speaker.config.error) == (True, "overlaps")
-    feed.take_reading(Reading(Refusal("overlaps", Config(source="resources"), "resources"), "resources"))
-    assert speaker.decider.config == stored, "it does not depend on the copy any more"
+    assert speaker.config.bgp_error is None, "its readiness does not depend on other speakers' routes"
+    broken = resources.sources(resources.pool(addresses="x"), resources.peer("bfdProfile: x"))
+    feed.take_reading(broken.update_reading())
+    assert speaker.config.bgp_error.startswith("BGPPeer a: ")
 
 
 @pytest.mark.parametrize("pod_first", [False, True])

@@ -287,8 +287,6 @@ def advertisement_text(advertisement):
 def verdict_text(found):
     if not isinstance(found, Refusal):
         return "valid"
-    if found.stored:
-        return "refused, and the saved copy applies"
     return "refused, and the rest applies" if applicable(found) else "refused, and nothing applies"
 
 
@@ -301,7 +299,7 @@ def update_and_describe(made):
     errors = [f"{error.kind.name} {error.name}: {error.text}" for error in verdict.errors]
     yield f"{reading.source}: {verdict_text(found)}"
     yield from (f"needs {what}" for what, needed in needs.items() if needed)
-    yield from (f"note: {note}" for note in (reading.unused, made.stored_error) if note)
+    yield from (f"note: {note}" for note in (reading.unused, made.fallback.stored_error) if note)
     # A refusal usually repeats the first error.
     if isinstance(found, Refusal) and not (errors and found.error.startswith(errors[0])):
         yield f"refusal: {found.error}"
@@ -310,6 +308,8 @@ def update_and_describe(made):
     for address_pool in config.pools:
         ways = "; ".join(map(advertisement_text, address_pool.advertisements)) or "not advertised"
         yield f"pool {address_pool.name} ({', '.join(address_pool.ranges())}): {ways}"
+    for address, former in config.held.items():
+        yield f"held {address}: {'; '.join(map(advertisement_text, former.advertisements)) or 'not advertised'}"
     for router in config.peers:
         yield f"peer {router.name}: {router.peer_address} port {router.peer_port}"
 
@@ -327,20 +327,3 @@ def test_the_configuration_after_each_event(history):
         else:
             record(f"* {title}: {'read again, with the same result' if may_have_changed else 'no effect'}")
         before = after
-
-
-@pytest.mark.parametrize(
-    ("live", "automatic"),
-    [
-        ("198.18.0.0/22, 198.19.0.0/24", True),
-        ("198.18.1.0/24", False),
-        ("198.18.1.0/25, 198.18.2.0/24", False),
-        ("198.18.1.128/25, 198.18.2.0/24", False),
-    ],
-)
-def test_a_saved_pool_gives_out_addresses_only_while_the_live_one_has_them_all(live, automatic):
-    made = Sources()
-    put(pool(addresses=live), BROKEN, l2())(made)
-    saved(pool(addresses="198.18.1.0/24, 198.18.2.0/24"), l2())(made)
-    reading = made.update_reading()
-    assert [found.auto_assign for found in reading.found.rest.pools] == [automatic]

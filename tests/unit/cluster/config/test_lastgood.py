@@ -103,9 +103,9 @@ def test_a_last_good_aggregate_never_covers_new_addresses(addresses, kept):
     assert routes(validate(made)) == {"a": kept}
 
 
-def test_an_invalid_pool_refuses_everything_and_is_named_first():
+def test_an_invalid_layer_2_advertisement_is_left_out_and_named_first():
     made = sources(peer("bfdProfile: later"), pool(), l2("ipAddressPools: [a, a]"))
-    assert validate(made) is None
+    assert validate(made).pool("a").advertisements == ()
     assert made.validate_resources().found.error.startswith("L2Advertisement a: ")
 
 

@@ -1,21 +1,29 @@
 """What a process takes of the stored pools when it starts while the live ones are invalid."""
 
+import json
+import subprocess
+import sys
 from ipaddress import ip_address
 
 import msgspec
 import pytest
 
+from chaos import released
 from cluster.annotations import FROM_POOL
+from cluster.config.held import from_records
 from cluster.config.reading import applicable
 from cluster.config.resources.kinds import POOL, Resource
-from cluster.config.resources.lastvalid import encoded
+from cluster.config.resources.lastvalid import decoded, encoded
 from cluster.config.sources import Sources
 from cluster.objects import ConfigMap, Service
-from tests.resources import RACK, bgp, config, l2, peer, pool, sources, stored, with_uid
+from tests.recorded import record, recorded
+from tests.resources import bgp, config, l2, peer, pool, sources, stored, with_uid
+from tests.unit.controller.builders import service
 
 A = with_uid(pool())
 ALL = with_uid(l2())
 B = with_uid(pool(name="b", addresses="198.18.2.0/24"))
+BROKEN_A = with_uid(pool(addresses="x"))
 OVERLAP = with_uid(pool(name="0", addresses="198.18.1.0/25"))
 
 
@@ -37,6 +45,11 @@ def update_config(made):
     return applicable(made.update_reading().found)
 
 
+def snapshot(made):
+    made.update_reading()
+    return made.fallback.snapshot
+
+
 @pytest.mark.parametrize(
     "live",
     [
@@ -49,100 +62,129 @@ def update_config(made):
 def test_a_start_has_the_last_valid_pools_and_the_live_error(live):
     made = started(stored(A, ALL), *live, using="198.18.1.200")
     reading = made.update_reading()
-    assert applicable(reading.found) == config(A, ALL)
+    assert applicable(reading.found).pools == config(A, ALL).pools
     assert reading.found.error == sources(*live).update_reading().found.error
-    assert reading.valid is None
+    assert made.fallback.snapshot == made.fallback.stored
 
 
 def test_valid_live_objects_count_at_the_start_and_afterwards():
     assert update_config(started(stored(A, ALL), B, ALL)) == config(B, ALL)
-    made = started(stored(A, ALL), A, B, ALL, OVERLAP)
-    assert update_config(made) == config(A, ALL)
+    made = started(stored(A, ALL), A, B, ALL, OVERLAP, using="198.18.1.5")
+    assert update_config(made).pools == config(A, B, ALL).pools
     made.set_resource(POOL, "0", None)
     assert update_config(made) == config(A, B, ALL)
-    assert update_config(sources(OVERLAP, into=made)) is None, "it keeps its own, which is later"
+
+
+def test_a_controller_stores_nothing_before_it_has_read_the_copy_and_then_takes_its_versions():
+    made = sources(BROKEN_A, B, ALL)
+    assert snapshot(made) is None
+    assert update_config(made).pools == config(B, ALL).pools
+    made.set_stored(msgspec.convert(stored(A, ALL), ConfigMap))
+    assert update_config(made).pools == config(A, B, ALL).pools
+    made.set_stored(msgspec.convert(stored(B), ConfigMap))
+    assert update_config(made).pools == config(A, B, ALL).pools, "it keeps its own, which is later"
 
 
 def test_only_objects_whose_uid_still_exists_count():
     own = with_uid(l2("ipAddressPools: [b]", "b"))
-    assert update_config(started(stored(A, B, ALL, own), A, ALL, OVERLAP)) == config(A, ALL)
-    reinstalled = [with_uid(each, "anew") for each in (A, ALL, OVERLAP)]
-    assert started(stored(A, ALL), *reinstalled).update_reading() == sources(*reinstalled).update_reading()
+    assert update_config(started(stored(A, B, ALL, own), BROKEN_A, ALL)).pools == config(A, ALL).pools
+    assert update_config(started(stored(A, ALL), with_uid(BROKEN_A, "anew"), ALL)).pools == ()
 
 
 def test_a_pool_that_was_recreated_between_two_lists_is_stored_again():
     made = sources(A, ALL)
     again = msgspec.convert(with_uid(A, "anew"), Resource)
     assert made.set_resource(POOL, "a", again)
-    assert made.update_reading().valid.pools[0].metadata.uid == again.metadata.uid
+    assert snapshot(made).pools[0].metadata.uid == again.metadata.uid
     assert not made.set_resource(POOL, "a", again)
-
-
-def test_without_an_advertisement_that_running_speakers_have_the_copy_is_only_a_fallback():
-    broken = with_uid(pool(addresses="198.18.1.0/24, x"))
-    found = (
-        started(stored(A, ALL, with_uid(l2(RACK, "b"))), broken, ALL, using="198.18.1.5")
-        .update_reading()
-        .found
-    )
-    assert (applicable(found), found.rest) == (None, config(A, ALL))
 
 
 @pytest.mark.parametrize(
     ("copy", "live"),
     [
         (stored(with_uid(pool(addresses="198.18.9.0/24")), ALL), (A, ALL)),
-        (stored(with_uid(pool(addresses="198.18.9.0/24")), ALL), (with_uid(pool(addresses="x")), ALL)),
         (stored(B, ALL), (A, B, ALL)),
         (stored(A), (A, ALL)),
     ],
-    ids=["moved", "moved and broken", "added pool", "added advertisement"],
+    ids=["moved", "added pool", "added advertisement"],
 )
-def test_a_copy_from_before_a_rollback_changes_nothing(copy, live):
+def test_a_copy_from_before_a_rollback_changes_no_valid_object(copy, live):
     live = (*live, with_uid(pool(name="c", addresses="x")))
     assert started(copy, *live, using="198.18.1.5").update_reading() == sources(*live).update_reading()
 
 
-@pytest.mark.parametrize("b", [B, with_uid(pool(name="b", addresses="x"))], ids=["valid", "invalid"])
-def test_a_renamed_pool_in_use_makes_the_copy_only_a_fallback(b):
-    given = stored(A, B, ALL), with_uid(pool(name="a2", addresses="198.18.1.0/244")), b, ALL
-    assert update_config(started(*given)) is not None
-    made = started(*given, using="198.18.1.5")
-    other = {
-        "spec": {"type": "LoadBalancer"},
-        "status": {"loadBalancer": {"ingress": [{"ip": "198.18.2.5"}]}},
-    }
-    made.set_service("other", msgspec.convert(other, Service))
-    found = made.update_reading().found
-    assert applicable(found) is None
-    assert found.rest.pool_of(ip_address("198.18.2.5")).protocols == {"layer2"}
-
-
-def test_only_services_of_the_own_class_show_that_a_copy_is_outdated():
-    given = stored(B, ALL), A, B, ALL, OVERLAP
-    assert update_config(started(*given, using="198.18.1.200", of_class="x")) == config(B, ALL)
-    assert update_config(started(*given, using="198.18.1.200", of_class="x", lb_class="x")) is None
-
-
 @pytest.mark.parametrize(
-    ("now", "assigns"),
+    ("copy", "live"),
     [
-        (pool(addresses="198.18.0.0/23"), True),
-        (pool(addresses="198.18.1.0/25"), False),
-        (pool("autoAssign: false"), False),
+        (stored(with_uid(pool(addresses="198.18.9.0/24")), ALL), (BROKEN_A, ALL)),
+        (stored(A, ALL), (with_uid(pool(name="a2", addresses="198.18.1.0/244")), ALL)),
+        (stored(A, ALL), (A, with_uid(l2("ipAddressPools: [a, a]", "a2")))),
     ],
+    ids=["outdated copy", "renamed pool", "renamed advertisement"],
 )
-def test_a_pool_that_has_withdrawn_addresses_is_announced_but_assigns_none(now, assigns):
-    found = update_config(started(stored(A, ALL), with_uid(now), ALL, OVERLAP)).pool_of(
-        ip_address("198.18.1.200")
+def test_a_start_holds_an_address_in_use_that_no_version_in_force_announces(copy, live):
+    held = update_config(started(copy, *live, using="198.18.1.5")).held
+    assert {address: found.protocols for address, found in held.items()} == {
+        ip_address("198.18.1.5"): {"layer2"}
+    }
+
+
+def test_only_services_of_the_own_class_decide_a_conflict():
+    given = None, A, OVERLAP
+    assert update_config(started(*given, using="198.18.1.200", of_class="x")).pool("a") is None
+    assert update_config(started(*given, using="198.18.1.200", of_class="x", lb_class="x")).pool("a")
+
+
+def test_a_change_of_a_service_causes_a_reading_only_if_it_can_alter_one():
+    made = started(None, A, ALL)
+    made.update_reading()
+    web = service(ingress=["198.18.1.200"])
+    assert not made.set_service("web", web)
+    assert update_config(sources(OVERLAP, into=made)).pool("a")
+    assert not made.set_service("web", web)
+    assert made.set_service("web", None)
+    assert update_config(made).pool("0")
+
+
+def holding_copy():
+    """The stored text while one pool has its last valid version, one is left out, and an address is held."""
+    selecting = (
+        "nodeSelectors: [{matchLabels: {a: b}, matchExpressions: [{key: c, operator: In, values: [d]}]}]"
     )
-    assert (found.protocols, found.auto_assign) == ({"layer2"}, assigns)
+    layer2 = l2(f"{selecting}, interfaces: [eth0], preferredNodeSelectors: [{{weight: 1, preference: {{}}}}]")
+    routed = bgp("communities: ['1:2', 'large:1:2:3'], peers: [a], localPref: 7")
+    made = started(None, A, B, layer2, routed, using="198.18.1.5")
+    before = update_config(made).pool("a")
+    made.set_resource(POOL, "a", None)
+    sources(with_uid(pool(name="b", addresses="x")), pool(name="a2", addresses="x"), into=made)
+    return encoded(snapshot(made)), before
+
+
+@recorded
+def test_the_stored_form_of_a_held_address():
+    text, before = holding_copy()
+    record(json.dumps(json.loads(text)["held"], indent=1))
+    (former,) = from_records(decoded(text).held).values()
+    assert former.advertisements == before.advertisements
+
+
+def test_0_10_0_reads_the_copy_after_a_rollback():
+    code = (
+        "import sys; from cluster.config.resources.lastvalid import decoded; "
+        "print(*(pool.spec for pool in decoded(sys.stdin.read()).pools))"
+    )
+    folder = released.sources(released.V0_10_0)
+    output = subprocess.check_output(
+        [sys.executable, "-Bc", code], input=holding_copy()[0], cwd=folder, text=True
+    )
+    assert output == f"{B['spec']}\n"
 
 
 def test_bgp_follows_its_live_objects():
     made = started(stored(A), with_uid(pool(addresses="198.18.1.0/24, x")), peer(), bgp("localPref: 7"))
-    assert update_config(made) == config(A, peer(), bgp("localPref: 7"))
     before = update_config(made)
+    valid = config(A, peer(), bgp("localPref: 7"))
+    assert (before.pools, before.peers) == (valid.pools, valid.peers)
     after = update_config(sources(peer("bfdProfile: later"), bgp("communities: [later]"), into=made))
     assert (after.pools, after.peers) == (before.pools, before.peers)
 
@@ -164,13 +206,13 @@ GOOD = stored(A, ALL)["data"]["resources.json"]
 )
 def test_a_damaged_copy_counts_as_none(text):
     made = started({"data": {"resources.json": text}}, A, ALL, OVERLAP)
-    assert made.stored_error.startswith("ConfigMap vipring-last-valid: ")
+    assert made.fallback.stored_error.startswith("ConfigMap vipring-last-valid: ")
     assert made.update_reading() == sources(A, ALL, OVERLAP).update_reading()
 
 
 def test_neither_passwords_nor_foreign_annotations_are_stored():
     noted = pool(annotations={"vipring.io/ping": "true", "example.org/token": "hush"}, labels={"zone": "x"})
-    text = encoded(sources(noted, peer("password: hush, bfdProfile: later")).update_reading().valid)
+    text = encoded(snapshot(sources(noted, peer("password: hush, bfdProfile: later"))))
     assert "hush" not in text
     assert "vipring.io/ping" in text
     assert "zone" in text
@@ -204,13 +246,14 @@ def test_a_running_process_keeps_the_last_good_value_of_an_annotation(make, key,
     plain = pool(), l2(), peer()
     made = sources(*plain, make(annotations={key: good}))
     before = made.update_reading()
+    copy = made.fallback.snapshot
     assert not before.found.ignored
     assert before.found != config(*plain)
     for text in (bad, f"{bad}!"):
         after = sources(make(annotations={key: text}), into=made).update_reading()
         assert (after.found.pools, after.found.peers) == (before.found.pools, before.found.peers)
         assert len(after.found.ignored) == 1
-        assert after.valid == before.valid, "the stored copy keeps it too"
+        assert made.fallback.snapshot == copy, "the stored copy keeps it too"
     assert update_config(sources(make(), into=made)) == config(*plain)
     assert update_config(sources(make(annotations={key: bad}), into=made)).pools == config(*plain).pools
 

@@ -80,16 +80,19 @@ def test_a_session_is_internal_if_the_router_sees_its_own_as(fields, internal):
 @pytest.mark.parametrize(
     ("written", "pairs"),
     [
-        ([("a", "198.18.1.0/24"), ("b", "198.18.1.0/26"), ("b", "198.18.1.128/26")], [("a", "b")]),
+        ([("a", "198.18.1.0/24"), ("b", "198.18.1.0/26"), ("b", "198.18.1.128/26")], [("a", "b")] * 2),
         (
             [("a", "198.18.1.0/24"), ("b", "198.18.1.0/26"), ("c", "198.18.1.128/26")],
             [("a", "b"), ("a", "c")],
         ),
-        ([("a", "198.18.1.0/24"), ("a", "198.18.1.0/26"), ("b", "198.18.1.128/26")], [("a", "a")]),
+        (
+            [("a", "198.18.1.0/24"), ("a", "198.18.1.0/26"), ("b", "198.18.1.128/26")],
+            [("a", "a"), ("a", "b")],
+        ),
     ],
     ids=["one pool twice", "two pools in a third", "in a pool that overlaps itself"],
 )
-def test_an_overlapping_pool_is_reported_once_and_then_counts_as_absent(written, pairs):
+def test_each_prefix_within_another_is_reported(written, pairs):
     found = overlaps(Prefix(ip_network(network), pool, "") for pool, network in written)
     assert [(first.pool, second.pool) for first, second in found] == pairs
 

@@ -9,7 +9,7 @@ from cluster.config.resources import lastvalid
 from cluster.config.resources.kinds import POOL
 from cluster.config.sources import Sources
 from cluster.objects import ConfigMap, Service
-from tests.resources import RACK, bgp, config, config_map, l2, peer, pool, sources, stored, with_uid
+from tests.resources import RACK, bgp, config_map, l2, peer, pool, sources, stored, with_uid
 
 OLD = "198.18.1.1"
 BOTH = "198.18.2.1"
@@ -47,6 +47,13 @@ def started(copy, *live):
     made = sources(*live)
     made.set_stored(msgspec.convert(copy, ConfigMap))
     return made
+
+
+def test_a_typo_in_the_pool_in_use_does_not_activate_a_leftover_config_map():
+    made = two_sources()
+    made.set_service("web", using(NEW, annotations={FROM_POOL: "a"}))
+    assert sources(pool(addresses="198.18.3.9-198.18.3.1"), into=made).select_source() == "resources"
+    assert sources(pool(addresses="198.18.9.0/24"), into=made).select_source() == "configmap"
 
 
 def test_a_config_map_that_gains_the_addresses_in_use_comes_into_force():
@@ -151,7 +158,7 @@ def test_a_reading_lists_the_advertisements_with_their_pools():
     ]
 
 
-def test_only_a_process_that_never_had_valid_pools_needs_the_stored_copy():
+def test_only_a_controller_that_never_had_valid_pools_needs_the_stored_copy():
     running = sources(A)
     running.update_reading()
     sources(BROKEN, into=running)
@@ -162,19 +169,19 @@ def test_nodes_are_needed_for_a_possible_conflict_of_the_live_objects():
     assert (sources(A, peer()).needs_nodes, sources(A, peer(), peer(RACK, "b")).needs_nodes) == (False, True)
 
 
-@pytest.mark.parametrize(("broken", "needed"), [((), False), ((BROKEN,), True)])
-def test_nodes_are_needed_for_a_conflict_in_a_stored_pool_only_while_the_copy_is(broken, needed):
+@pytest.mark.parametrize(("live", "needed"), [(A, False), (with_uid(pool(addresses="x")), True)])
+def test_nodes_are_needed_for_a_conflict_in_a_stored_pool_only_while_that_is_in_force(live, needed):
     zone = "ipAddressPoolSelectors: [{matchLabels: {zone: x}}]"
     rivals = bgp(f"localPref: 1, {zone}"), bgp(f"localPref: 2, {zone}, {RACK}", "b")
     copy = stored(with_uid(pool(labels={"zone": "x"})))
-    assert started(copy, A, *rivals, *broken).needs_nodes is needed
+    assert started(copy, live, *rivals).needs_nodes is needed
 
 
 @pytest.mark.parametrize("before", [stored(A, ALL), {"data": {}}], ids=["good", "damaged"])
 def test_a_deleted_copy_leaves_neither_pools_nor_an_error(before):
     made = started(before)
     made.set_stored(None)
-    assert (made.stored.pools, made.stored_error) == ((), "")
+    assert (made.fallback.stored.pools, made.fallback.stored_error) == ((), "")
 
 
 @pytest.mark.parametrize("missing", [None, ConfigMap(), ConfigMap(data={"other": "x"})])
@@ -182,47 +189,10 @@ def test_a_config_map_without_the_key_stores_no_text(missing):
     assert lastvalid.text_in(missing) == ""
 
 
-def test_a_copy_survives_whole_while_its_objects_are_unchanged():
-    made = started(stored(A, ALL), A, ALL)
-    assert lastvalid.surviving(made.stored, made.resources) == made.stored
-
-
-@pytest.mark.parametrize(
-    ("services", "applies"),
-    [
-        ([([OLD], {})], True),
-        ([([OLD], {}), ([NEW], {})], False),
-        ([([OLD, "2001:2::1"], {})], False),
-        ([([OLD], {RESERVED: f"{OLD},2001:2::1"})], False),
-    ],
-    ids=["none", "second Service", "second address", "reserved address"],
-)
-def test_any_assigned_address_that_the_copy_lacks_makes_it_outdated(services, applies):
-    made = started(stored(A, ALL), A, ALL, BROKEN)
-    for number, (addresses, annotations) in enumerate(services):
-        made.set_service(f"web{number}", using(*addresses, annotations={FROM_POOL: "a", **annotations}))
-    assert applicable(made.update_reading().found) == (config(A, ALL) if applies else None)
-
-
-@pytest.mark.parametrize(
-    ("saved", "now", "assigns"),
-    [
-        ("198.18.1.0/24, 198.18.2.0/24", "198.18.1.0/24", False),
-        ("198.18.1.0/24", "198.18.1.128/25", False),
-        ("198.18.1.0/24", "198.18.4.0/24, 198.18.0.0/23", True),
-        ("198.18.1.7/32", "x, 198.18.1.0/24", True),
-    ],
-    ids=["an entry is gone", "the lower half is gone", "widened", "widened after a typo"],
-)
-def test_a_stored_pool_assigns_only_while_the_live_one_lists_all_its_addresses(saved, now, assigns):
-    made = started(stored(with_uid(pool(addresses=saved))), with_uid(pool(addresses=now)), BROKEN)
-    assert applicable(made.update_reading().found).pool("a").auto_assign is assigns
-
-
-@pytest.mark.parametrize("spec", [{}, {"addresses": 7}])
-def test_a_stored_pool_assigns_nothing_if_the_live_one_has_no_list_of_addresses(spec):
-    made = started(stored(A), {**A, "spec": spec})
-    assert applicable(made.update_reading().found).pool("a").auto_assign is False
+def test_a_reserved_address_is_held_while_another_controller_overwrites_the_status():
+    made = started(stored(A, ALL), ALL, BROKEN)
+    made.set_service("web", using(NEW, annotations={FROM_POOL: "a", RESERVED: OLD}))
+    assert list(map(str, applicable(made.update_reading().found).held)) == [OLD]
 
 
 @pytest.mark.parametrize(("validated", "peers"), [(False, 0), (True, 1)])

@@ -203,7 +203,7 @@ async def started(monkeypatch):
     made.set_members(["n1"], "memberDead")
     made.take(1.0)
     state = SimpleNamespace(
-        decider=made, config=SimpleNamespace(error=None), why_not_ready=lambda: None, peers=pods
+        decider=made, config=SimpleNamespace(bgp_error=None), why_not_ready=lambda: None, peers=pods
     )
     router = SimpleNamespace(
         config=PEER,

@@ -25,7 +25,7 @@ CLUSTER = [
     ("broken", "words"),
     [
         (bgp("communities: [later]"), "running speakers keep their last good sessions and routes"),
-        (pool(name="overlapping"), "uses only the valid objects"),
+        (pool(name="overlapping"), "IPAddressPool overlapping: it is left out"),
     ],
 )
 @pytest.mark.parametrize("lb_class", ["", "ours"])
@@ -40,11 +40,11 @@ def test_the_plan_shows_the_stored_pools_that_processes_start_with(run):
     valid = [with_uid(pool()), with_uid(l2())]
     old = {**install.echo_service("old"), "status": {"loadBalancer": {"ingress": [{"ip": "198.18.2.0"}]}}}
     old["metadata"]["annotations"] = {"metallb.io/ip-allocated-from-pool": "gone"}
-    cluster = [*CLUSTER, old, *valid, stored(*valid), pool(name="0")]
+    cluster = [*CLUSTER, old, with_uid(pool(addresses="x")), valid[1], stored(*valid)]
     said = run("plan --json", cluster, code=1)
     assert (said["refused"], list(said["owners"])) == (True, ["198.18.1.0"])
     assert said["allocations"]["default/old"]["ips"] == ["198.18.2.0"], "its grace period does not run"
-    assert any("vipring-last-valid" in line for line in said["remarks"])
+    assert "IPAddressPool a: its last valid version stays in force" in said["remarks"]
 
 
 def test_resources_alone(run):
@@ -106,6 +106,24 @@ def test_an_overlay_may_not_change_what_the_api_server_keeps_fixed(run):
     present = [*CLUSTER, pool(), bgp(), peer("enableGracefulRestart: true", uid="1")]
     (error,) = run("plan --json", present, [peer("enableGracefulRestart: false")], code=1)["errors"]
     assert error.startswith("b.yaml: BGPPeer metallb-system/a: spec.enableGracefulRestart: cannot be changed")
+
+
+def test_an_overlay_with_a_broken_pool_shows_what_the_valid_objects_change(run):
+    waiting = install.echo_service("waiting")
+    waiting["metadata"]["annotations"] = {"metallb.io/address-pool": "b"}
+    change = [pool(addresses="198.18.1.9-198.18.1.1"), pool(name="b", addresses="198.18.2.0/24")]
+    found = run("plan --json", [*CLUSTER, waiting, pool(), l2()], change, code=1)
+    assert [(change["of"], change["after"]) for change in found["changes"]] == [
+        ("default/waiting", ["198.18.2.0"])
+    ]
+    assert "IPAddressPool a: its last valid version stays in force" in found["remarks"]
+
+
+def test_an_overlay_with_a_typo_in_the_successor_of_a_pool_keeps_its_routes(run):
+    present = [*CLUSTER, pool(), peer(), bgp("ipAddressPools: [a]")]
+    found = run("plan --json", present, [pool(name="b"), bgp("ipAddressPools: [b]")], code=1)
+    assert (found["changes"], list(found["routes"])) == ([], ["na", "nb"])
+    assert any(line.startswith("198.18.1.0: announced as before") for line in found["remarks"])
 
 
 def test_an_overlay_that_mends_says_that_the_present_is_unknown(run):

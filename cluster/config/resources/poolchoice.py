@@ -1,0 +1,175 @@
+"""Chooses the version of each IPAddressPool that is in force, so that an invalid one affects only itself. Pure.
+
+The choice depends on no order of events, and is the same when it is repeated with its own result as the last valid
+versions. That is why all processes agree (docs/decisions/130-invalid-pools.md).
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right, insort
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import cached_property
+from typing import Final, NamedTuple, TypeAlias
+
+from cluster.address import Address, by_number
+from cluster.config.lookup import Bound, bounds
+from cluster.config.prefixes import MAX_PREFIXES, Prefix, find_overlap, overlaps
+from cluster.config.resources.pools import TOO_MANY, WrittenPool
+from cluster.text import shown
+
+InUse: TypeAlias = Callable[[], Iterable[tuple[Address, str]]]
+"""Lists the addresses that Services have, each with the pool that it is said to come from, or with ""."""
+_SHRINK: Final = "an address must be listed once, so shrink one of the two entries"
+
+
+class PoolChoice(NamedTuple):
+    """The pools in force, which do not overlap, and an error for each pool in a conflict. Both are keyed by name."""
+
+    pools: dict[str, WrittenPool]
+    errors: dict[str, str]
+
+
+def choose_pools(
+    names: Sequence[str],
+    written: Mapping[str, WrittenPool],
+    last: Callable[[], Mapping[str, WrittenPool]],
+    in_use: InUse,
+) -> PoolChoice:
+    """Choose for each pool its written version, its last valid version, or none.
+
+    `names` are all pools, oldest first. `written` has those that could be parsed, and `last` returns the last
+    valid versions. Neither it nor `in_use` is called while all pools are valid.
+
+    A pool in a conflict keeps its last valid version, and changes to the written one if that displaces no other pool.
+    Where two versions cannot both stay, the pool in use wins, and else the older one.
+    """
+    errors: dict[str, str] = {}
+    sound = _sound_alone(written, errors)
+    for older, younger in overlaps(_prefixes(sound.values())):
+        errors.setdefault(younger.pool, _overlap_error(younger, older))
+        errors.setdefault(older.pool, _overlap_error(older, younger))
+    invalid = {name for name in names if name not in sound or name in errors}
+    if not invalid:
+        return PoolChoice(sound, errors)
+    versions = _first_versions(sound, last(), invalid)
+    usage = _Usage(in_use)
+    while True:
+        space = _Space()
+        ranked = sorted(
+            (name for name in names if name in versions),
+            key=lambda name: (*usage.rank(versions[name]), name not in sound),
+        )
+        for name in ranked:
+            if not space.obstacle(versions[name]):
+                space.add(versions[name])
+        outdated = (name for name in ranked if name in sound and versions[name] is not sound[name])
+        movable = next(
+            (name for name in outdated if name not in space.pools or not space.obstacle(sound[name])), None
+        )
+        if movable is None:
+            break
+        versions[movable] = sound[movable]
+    for name, pool in sound.items():
+        if space.pools.get(name) is not pool:
+            errors.setdefault(name, space.obstacle(pool))
+    return PoolChoice({name: space.pools[name] for name in names if name in space.pools}, errors)
+
+
+def _sound_alone(written: Mapping[str, WrittenPool], errors: dict[str, str]) -> dict[str, WrittenPool]:
+    """Return the pools that neither overlap themselves nor exceed the limit of CIDRs. Add the others to `errors`."""
+    sound = {}
+    count = 0
+    for name, pool in written.items():
+        if count + len(pool.pool.networks) > MAX_PREFIXES:
+            errors[name] = TOO_MANY
+        elif (overlap := find_overlap(pool.prefixes())) is not None:
+            errors[name] = _overlap_error(overlap[1], overlap[0])
+        else:
+            sound[name] = pool
+            count += len(pool.pool.networks)
+    return sound
+
+
+def _first_versions(
+    sound: Mapping[str, WrittenPool], last: Mapping[str, WrittenPool], invalid: set[str]
+) -> dict[str, WrittenPool]:
+    """Return the version of each pool to try first.
+
+    That is the last valid one for an invalid pool, and for a valid pool that now reaches into such a version.
+    """
+    fallbacks = [pool for name, pool in last.items() if name in invalid]
+    valid = [pool for name, pool in sound.items() if name not in invalid]
+    reaching = {prefix.pool for pair in overlaps(_prefixes((*fallbacks, *valid))) for prefix in pair}
+    return dict(sound) | {
+        name: pool
+        for name, pool in last.items()
+        if (name in invalid or name in reaching) and pool != sound.get(name)
+    }
+
+
+def _prefixes(pools: Iterable[WrittenPool]) -> list[Prefix]:
+    return [prefix for pool in pools for prefix in pool.prefixes()]
+
+
+def _overlap_error(blamed: Prefix, other: Prefix, cure: str = _SHRINK) -> str:
+    return (
+        f"{blamed.path}: {shown(blamed.written)} overlaps with {shown(other.written)} "
+        f"of IPAddressPool {shown(other.pool)}: {cure}"
+    )
+
+
+class _Usage:
+    """The addresses in use, sorted for the question whether a pool has one."""
+
+    def __init__(self, in_use: InUse) -> None:
+        self._by_pool: dict[str, list[Bound]] = {}
+        for number, pool in sorted((by_number(address), pool) for address, pool in in_use()):
+            self._by_pool.setdefault(pool, []).append(number)
+
+    @cached_property
+    def _all(self) -> list[Bound]:
+        return sorted(number for numbers in self._by_pool.values() for number in numbers)
+
+    def rank(self, pool: WrittenPool) -> tuple[bool, bool]:
+        """A sort key that puts first the pools that have given out an address, and then those that contain one.
+
+        The second kind counts because a renamed pool has given out none, and early MetalLB recorded no pool.
+        """
+        return not _has_any(pool, self._by_pool.get(pool.pool.name, ())), not _has_any(pool, self._all)
+
+
+def _has_any(pool: WrittenPool, numbers: Sequence[Bound]) -> bool:
+    return any(
+        bisect_left(numbers, first) < bisect_right(numbers, last)
+        for first, last in map(bounds, pool.pool.networks)
+    )
+
+
+class _Space:
+    """The pools that have been chosen so far, with their networks in ascending order."""
+
+    def __init__(self) -> None:
+        self.pools: dict[str, WrittenPool] = {}
+        self._taken: list[tuple[Bound, Bound, Prefix]] = []
+
+    def add(self, pool: WrittenPool) -> None:
+        """Choose a pool for which there is no `obstacle`."""
+        self.pools[pool.pool.name] = pool
+        for prefix in pool.prefixes():
+            insort(self._taken, (*bounds(prefix.network), prefix), key=lambda taken: taken[0])
+
+    def obstacle(self, pool: WrittenPool) -> str:
+        """Return why this version of a pool does not fit beside the other chosen pools, or "" if it does."""
+        name = pool.pool.name
+        replaced = len(self.pools[name].pool.networks) if name in self.pools else 0
+        if len(self._taken) - replaced + len(pool.pool.networks) > MAX_PREFIXES:
+            return TOO_MANY
+        for prefix in pool.prefixes():
+            first, last = bounds(prefix.network)
+            start = bisect_left(self._taken, first, key=lambda taken: taken[1])
+            end = bisect_right(self._taken, last, key=lambda taken: taken[0])
+            for _, _, other in self._taken[start:end]:
+                if other.pool != name:
+                    cure = "that is the pool's last valid version, so correct that pool first"
+                    return _overlap_error(prefix, other, cure)
+        return ""

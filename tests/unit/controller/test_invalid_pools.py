@@ -1,0 +1,234 @@
+"""An invalid pool or advertisement affects only itself, in the controller and in running and starting speakers."""
+
+from itertools import permutations
+
+import pytest
+
+from cluster.config.orphans import GRACE_S
+from controller.errors import PendingCode
+from tests.edits import edited
+from tests.invalidpools import World
+from tests.resources import RACK, bgp, l2, pool
+from tests.unit.controller.builders import service
+
+POOL = "metallb.io/address-pool"
+LAN = pool(name="lan", addresses="198.18.1.0/28")
+DMZ = pool(name="dmz", addresses="198.18.2.0/28")
+TYPO = pool(name="typo", addresses="198.18.1.8-198.18.1.20")
+REVERSED = "198.18.3.9-198.18.3.1"
+SHOP = "serviceAllocation: {namespaces: [shop]}"
+LONG_S = 100 * GRACE_S
+
+
+def naming(name):
+    return service(name, annotations={POOL: name})
+
+
+def in_force(world):
+    return {found.name: found.ranges() for found in world.config.pools}
+
+
+def assert_announced_alike(world, address, expected):
+    assert expected
+    assert world.speaker.advertisements(address) == expected
+    assert world.started_speaker().advertisements(address) == expected
+
+
+@pytest.mark.parametrize("order", list(permutations([LAN, TYPO, DMZ])))
+def test_a_rebuild_serves_the_sound_pool_and_the_same_of_two_equally_old_ones_in_any_order(order):
+    world = World(l2())
+    for tree in order:
+        world.apply(tree, created=1)
+    world.add(*map(naming, ("lan", "typo", "dmz")))
+    assert world.addresses() == {"lan": "198.18.1.0", "dmz": "198.18.2.0"}
+    pending = world.controller.core.pending["default/typo"]
+    assert pending.code is PendingCode.INVALID_POOL
+    assert "IPAddressPool typo is invalid, so it is left out: spec.addresses[0]: " in pending.error
+
+
+@pytest.mark.parametrize("has_copy", [True, False])
+def test_the_pool_in_use_stays_although_the_other_is_older(has_copy):
+    world = World(l2())
+    world.apply(TYPO, created=2)
+    world.add(service())
+    world.apply(LAN, created=1)
+    world.copy = world.copy if has_copy else None
+    world.restart()
+    assert (list(in_force(world)), world.addresses()) == (["typo"], {"web": "198.18.1.8"})
+
+
+def test_an_edit_that_reaches_into_another_pool_displaces_nothing():
+    world = World(LAN, DMZ, l2())
+    world.add(naming("dmz"))
+    before = in_force(world)
+    world.apply(pool(name="dmz", addresses="198.18.0.0/22"))
+    assert in_force(world) == before
+    world.restart()
+    assert in_force(world) == before
+
+
+def test_the_pool_that_stays_can_still_be_edited():
+    world = World(LAN, l2())
+    world.apply(TYPO)
+    world.apply(pool(name="lan", addresses="198.18.1.0/28, 198.18.5.0/28"))
+    assert in_force(world) == {"lan": ["198.18.1.0/28", "198.18.5.0/28"]}
+
+
+def test_valid_pools_can_swap_their_ranges_beside_an_invalid_one():
+    world = World(LAN, DMZ, pool(name="z", addresses=REVERSED))
+    world.apply(pool(name="lan", addresses="198.18.2.0/28"), pool(name="dmz", addresses="198.18.1.0/28"))
+    assert in_force(world) == {"lan": ["198.18.2.0/28"], "dmz": ["198.18.1.0/28"]}
+
+
+@pytest.mark.parametrize(("used", "stays"), [(True, "lan"), (False, "half")])
+def test_a_last_valid_version_gives_way_to_a_valid_pool_only_if_it_is_unused(used, stays):
+    world = World(LAN, l2())
+    world.add(*[service()] * used)
+    world.apply(pool(name="lan", addresses=REVERSED), pool(name="half", addresses="198.18.1.8/29"))
+    assert list(in_force(world)) == [stays]
+    assert ("last valid version" in world.config.pool_errors.get("half", "")) is used
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_broken_pool_goes_on_serving_services_that_name_no_pool(restarts):
+    world = World(LAN, pool(name="public", addresses="198.18.9.0/28"), l2())
+    world.apply(pool(name="lan", addresses=REVERSED))
+    if restarts:
+        world.restart()
+    world.add(service())
+    assert world.addresses() == {"web": "198.18.1.0"}
+
+
+@pytest.mark.parametrize(
+    ("spec", "asking", "served"),
+    [
+        ("", {}, True),
+        ("", {"annotations": {POOL: "typo"}}, False),
+        ("", {"loadBalancerIP": "198.18.1.20"}, False),
+        ("", {"loadBalancerIP": "198.18.1.9"}, True),
+        (SHOP, {"namespace": "shop"}, False),
+        (SHOP, {}, True),
+        (SHOP, {"namespace": "shop", "annotations": {POOL: "lan"}}, True),
+        (f"{SHOP}, autoAssign: false", {"namespace": "shop"}, True),
+        ("serviceAllocation: {namespaces: [shop, shop]}", {"namespace": "shop"}, False),
+        ("serviceAllocation: {namespaces: [shop, shop]}", {}, True),
+        (
+            "serviceAllocation: {serviceSelectors: [&a {matchLabels: {a: b}}, *a]}",
+            {"labels": {"a": "b"}},
+            False,
+        ),
+        ("serviceAllocation: {serviceSelectors: [&a {matchLabels: {a: b}}, *a]}", {}, True),
+        (
+            "serviceAllocation: {serviceSelectors: [{matchExpressions: [{key: a, operator: In, values: [b, b]}]}]}",
+            {},
+            True,
+        ),
+        ("serviceAllocation: 7", {}, False),
+    ],
+)
+def test_only_a_service_that_is_meant_for_a_left_out_pool_waits(spec, asking, served):
+    world = World(LAN, l2())
+    world.apply(pool(spec, "typo", "198.18.1.8-198.18.1.20"))
+    world.add(service(**asking))
+    assert ("web" in world.addresses()) is served
+    pending = world.controller.core.pending.values()
+    assert [waiting.code for waiting in pending] == ([] if served else [PendingCode.INVALID_POOL])
+    assert all("shop" not in waiting.error for waiting in pending)
+    world.apply(pool(name="typo", addresses="198.18.1.16/28"))
+    assert "web" in world.addresses()
+
+
+@pytest.mark.parametrize(("priority", "served"), [(1, True), (3, False)])
+def test_a_reserved_pool_serves_only_if_it_comes_before_the_left_out_one(priority, served):
+    sound = pool(f"serviceAllocation: {{priority: {priority}}}", "lan")
+    world = World(sound, pool("serviceAllocation: {priority: 2}", "typo", REVERSED))
+    world.add(service())
+    assert ("web" in world.addresses()) is served
+
+
+@pytest.mark.parametrize("asking", [{"annotations": {POOL: "typo"}}, {"loadBalancerIP": "198.18.1.20"}])
+def test_a_service_that_moves_to_an_invalid_pool_keeps_its_address_until_the_correction(asking):
+    world = World(LAN, l2())
+    world.add(service())
+    world.apply(TYPO)
+    wish = service(**asking)
+    annotations = world.services["web"].metadata.annotations | wish.metadata.annotations
+    world.add(edited(world.services["web"], {"spec": wish.spec, "metadata annotations": annotations}))
+    world.wait(LONG_S)
+    assert world.addresses() == {"web": "198.18.1.0"}
+    world.apply(pool(name="typo", addresses="198.18.1.20/32"))
+    assert world.addresses() == {"web": "198.18.1.20"}
+
+
+OF_LAN = f"ipAddressPools: [lan], {RACK}"
+RENAMES = {
+    "pool": (l2(OF_LAN), [LAN], [pool(name="new", addresses=REVERSED), l2("ipAddressPools: [new]")]),
+    "routed pool": (bgp(OF_LAN), [LAN], [pool(name="new", addresses=REVERSED), bgp("ipAddressPools: [new]")]),
+    "L2Advertisement": (l2(OF_LAN), [l2()], [l2("ipAddressPools: [lan, lan]", "new")]),
+    "BGPAdvertisement": (bgp(OF_LAN), [bgp()], [bgp("communities: [typo]", "new")]),
+}
+
+
+@pytest.mark.parametrize("pause_s", [0, GRACE_S / 2], ids=["at once", "deletion first"])
+@pytest.mark.parametrize("rename", RENAMES)
+def test_a_rename_with_a_typo_withdraws_nothing_even_after_a_power_cut(rename, pause_s):
+    advertisement, deleted, added = RENAMES[rename]
+    world = World(LAN, pool(name="public", addresses="198.18.9.0/28"), advertisement)
+    world.add(service())
+    before = world.speaker.advertisements("198.18.1.0")
+    if pause_s:
+        world.apply(deleting=deleted)
+        world.wait(pause_s)
+    world.apply(*added, deleting=() if pause_s else deleted)
+    for _ in range(2):
+        world.wait(LONG_S)
+        assert world.addresses() == {"web": "198.18.1.0"}
+        assert_announced_alike(world, "198.18.1.0", before)
+        world.restart()
+    world.apply(deleting=added[:1])
+    world.wait(GRACE_S)
+    assert world.speaker.advertisements("198.18.1.0") == ()
+
+
+def test_a_later_mistake_does_not_bring_back_a_deleted_advertisement():
+    world = World(LAN, l2())
+    world.add(service())
+    world.apply(deleting=[l2()])
+    world.wait(GRACE_S)
+    world.apply(TYPO)
+    assert world.speaker.advertisements("198.18.1.0") == ()
+    assert world.started_speaker().advertisements("198.18.1.0") == ()
+
+
+def test_an_invalid_pool_keeps_its_addresses_without_a_stored_copy():
+    world = World(LAN, DMZ, l2(OF_LAN))
+    world.add(naming("lan"))
+    before = world.speaker.advertisements("198.18.1.0")
+    world.apply(pool(name="lan", addresses=REVERSED))
+    world.copy = None
+    world.restart()
+    world.wait(LONG_S)
+    assert world.addresses() == {"lan": "198.18.1.0"}
+    assert_announced_alike(world, "198.18.1.0", before)
+
+
+def test_a_speaker_that_missed_a_valid_version_takes_it_from_the_stored_copy():
+    world = World(LAN, l2())
+    world.add(service())
+    world.speaker_is_cut_off = True
+    world.apply(l2(RACK))
+    world.speaker_is_cut_off = False
+    world.apply(l2("ipAddressPools: [lan, lan]"))
+    (advertisement,) = world.speaker.advertisements("198.18.1.0")
+    assert advertisement.node_selectors
+
+
+def test_a_service_that_lost_its_address_earlier_is_served_beside_an_invalid_pool():
+    world = World(LAN, l2())
+    world.add(service())
+    world.apply(pool("autoAssign: false", "dmz", "198.18.2.0/28"), deleting=[LAN])
+    world.wait(GRACE_S)
+    world.apply(DMZ, pool(name="z", addresses=REVERSED))
+    world.restart()
+    world.wait(GRACE_S)
+    assert world.addresses() == {"web": "198.18.2.0"}
