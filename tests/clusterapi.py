@@ -123,6 +123,9 @@ class ClusterApi(ThreadingHTTPServer):
         status = {"desiredNumberScheduled": count, "currentNumberScheduled": count}
         return [{"metadata": self._meta("metallb-system/speaker"), "status": status}]
 
+    def _deployments(self, _query):
+        return []
+
     def _endpointslices(self, _query):
         keys = (row.services[0].partition("/") for row in self.cluster.rows)
         return [

@@ -19,6 +19,7 @@ from cluster.startfaults import CREATING
 from speaker.ring.compatibility import speaker_of
 from vipring.health.snapshot import (
     DaemonSetFacts,
+    DeploymentFacts,
     EndpointFacts,
     NodeFacts,
     PodFacts,
@@ -149,6 +150,15 @@ def daemon_set_facts(daemons: Workload, failed_create: str = "") -> DaemonSetFac
         updated=status.updated_number_scheduled,
         max_unavailable=_max_unavailable(daemons),
         failed_create=failed_create,
+    )
+
+
+def deployment_facts(deployment: Workload) -> DeploymentFacts:
+    """Extract the fields that a snapshot keeps of a Deployment."""
+    return DeploymentFacts(
+        name=deployment.metadata.name,
+        created=deployment.metadata.creation_timestamp or "",
+        replicas=deployment.spec.replicas,
     )
 
 
