@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 
@@ -11,6 +12,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.registry import Collector
 from typing_extensions import override
 
+from cluster.remedies.allocation import Allocation
 from controller.reconcile import Reconciler
 from controller.usage import FamilyUsage, PoolUsage
 
@@ -100,6 +102,7 @@ class ControllerCollector(Collector):
             used.add_metric([usage.pool], usage.addresses)
             services.add_metric([usage.pool], usage.services)
         yield from (total, used, services, sizes, taken)
+        yield from _demand(core, [usage.pool for usage in usages])
         yield GaugeMetricFamily(
             "vipring_services_pending",
             "Services that want an address and have none.",
@@ -142,6 +145,24 @@ class ControllerCollector(Collector):
         yield CounterMetricFamily(
             "vipring_events_lost", "Kubernetes Events that were never posted.", value=events.lost
         )
+
+
+def _demand(core: Reconciler, pools: Sequence[str]) -> Iterator[Metric]:
+    """The metrics that tell whether a full pool is a fault."""
+    waiting = GaugeMetricFamily(
+        "vipring_pool_services_waiting",
+        "Services that lack an address because the pool is full.",
+        labels=["pool"],
+    )
+    waiting_for = Counter(
+        pool
+        for pending in core.pending.values()
+        if pending.advice.remedy is Allocation.POOL_EXHAUSTED
+        for pool in pending.advice.pools
+    )
+    for pool in pools:
+        waiting.add_metric([pool], waiting_for[pool])
+    yield waiting
 
 
 def _by_family(usages: Sequence[PoolUsage]) -> Iterator[Metric]:

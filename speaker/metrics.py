@@ -15,6 +15,7 @@ from typing_extensions import override
 
 from gossip.counters import BOUNDS_S, Counters, Histogram
 from gossip.member import MemberState
+from speaker.nodestates import node_states
 from speaker.state import SpeakerState
 from speaker.status import KUBE_PROXY_LOST
 
@@ -60,6 +61,7 @@ class SpeakerCollector(Collector):
         )
         yield from self._announcements()
         yield from self._unannounced()
+        yield from self._nodes()
         yield from self._moves()
         yield from _merge_by_name(
             metric for announcer in self._state.announcers for metric in announcer.metrics()
@@ -115,6 +117,23 @@ class SpeakerCollector(Collector):
                 named.add_metric([service, str(ip), problem], 1)
         yield named
 
+    def _nodes(self) -> Iterator[Metric]:
+        """Yield the state of every Node. Only one speaker exports samples, so that the series do not grow as a square.
+
+        The label is not called `node`, because many scrape configurations give that to the target.
+        """
+        decider = self._state.decider
+        nodes = GaugeMetricFamily(
+            "vipring_node_state",
+            "1 for the state of each Node: alive, dead or absent. One speaker reports them.",
+            labels=["member", "state", "maintenance"],
+        )
+        if decider.speaks_for_all("nodes"):
+            spared = decider.maintenance_nodes()
+            for name, node_state in node_states(self._state).items():
+                nodes.add_metric([name, node_state, "true" if name in spared else "false"], 1)
+        yield nodes
+
     def _moves(self) -> Iterator[Metric]:
         """Yield the metrics on address takeovers.
 
@@ -156,6 +175,11 @@ class SpeakerCollector(Collector):
             "vipring_api_connected",
             "1 while no watch of the API server is failing.",
             value=int(not state.api.troubles.errors),
+        )
+        yield GaugeMetricFamily(
+            "vipring_reporter_installed",
+            "1 while the reporter's ConfigMap exists. Always 0 without --reset-connections.",
+            value=int(state.reporter_installed),
         )
 
     def _ring(self) -> Iterator[Metric]:

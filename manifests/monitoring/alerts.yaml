@@ -1,6 +1,7 @@
 # Alerts for vipring, as a rule file of Prometheus. README.md shows how to install it.
 #
-# The label `finding` is the id under which `vipring doctor` reports the same cause.
+# The label `finding` is the id under which `vipring doctor` reports the same cause, and `runbook` prints its entry.
+# Faults that work on a node causes do not count while that node is in maintenance.
 # A condition that many speakers report is one alert, and its value is their number.
 # `X and X offset 1m` requires that the same speaker reports it twice. With `for` alone, a rolling update would fire:
 # one speaker after another is starting.
@@ -16,7 +17,7 @@ groups:
     annotations:
       summary: The stored configuration is not in use.
       description: "Pods that do not use the stored configuration: {{ $value }}. `vipring plan --live` shows why."
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#configrefused
+      runbook: vipring help ConfigRefused
   - alert: MetalLBConfigNotLoaded
     expr: |-
       count by (job, namespace) (
@@ -26,49 +27,52 @@ groups:
     annotations:
       summary: There is no valid configuration.
       description: "Pods without a valid configuration: {{ $value }}. `vipring plan --live` shows why."
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#configmissing
+      runbook: vipring help ConfigMissing
   - alert: MetalLBAddressPoolExhausted
-    expr: |-
-      max by (job, namespace, pool) (metallb_allocator_addresses_in_use_total{pool!~""} >= metallb_allocator_addresses_total)
+    expr: max by (job, namespace, pool) (vipring_pool_services_waiting{pool!~""}) > 0
     for: 1m
     labels: {severity: critical, finding: PoolExhausted}
     annotations:
       summary: The pool {{ $labels.pool }} has no free address.
-      description: All {{ $value }} addresses of the pool {{ $labels.pool }} are in use. New Services get none from it.
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#poolexhausted
+      description: "Services that wait for an address of the pool {{ $labels.pool }}: {{ $value }}. Add addresses to it."
+      runbook: vipring help PoolExhausted
+  # The fuller IP family counts. A pool of fewer than ten addresses is meant to be full.
   - alert: MetalLBAddressPoolUsage75Percent
     expr: |-
       max by (job, namespace, pool) (
-        100 * metallb_allocator_addresses_in_use_total{pool!~""} / metallb_allocator_addresses_total
+        100 * vipring_pool_addresses_in_use{pool!~""} / (vipring_pool_addresses >= 10)
       ) > 75
     labels: {severity: warning, finding: PoolAlmostFull}
     annotations:
       summary: More than 75% of the pool {{ $labels.pool }} is in use.
       description: The pool {{ $labels.pool }} is {{ $value | printf "%.0f" }}% full. Add addresses before it runs out.
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#poolalmostfull
+      runbook: vipring help PoolAlmostFull
   - alert: MetalLBAddressPoolUsage85Percent
     expr: |-
       max by (job, namespace, pool) (
-        100 * metallb_allocator_addresses_in_use_total{pool!~""} / metallb_allocator_addresses_total
+        100 * vipring_pool_addresses_in_use{pool!~""} / (vipring_pool_addresses >= 10)
       ) > 85
     labels: {severity: warning, finding: PoolAlmostFull}
     annotations:
       summary: More than 85% of the pool {{ $labels.pool }} is in use.
       description: The pool {{ $labels.pool }} is {{ $value | printf "%.0f" }}% full. Add addresses before it runs out.
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#poolalmostfull
+      runbook: vipring help PoolAlmostFull
   - alert: MetalLBAddressPoolUsage95Percent
     expr: |-
       max by (job, namespace, pool) (
-        100 * metallb_allocator_addresses_in_use_total{pool!~""} / metallb_allocator_addresses_total
+        100 * vipring_pool_addresses_in_use{pool!~""} / (vipring_pool_addresses >= 10)
       ) > 95
     labels: {severity: critical, finding: PoolAlmostFull}
     annotations:
       summary: More than 95% of the pool {{ $labels.pool }} is in use.
       description: The pool {{ $labels.pool }} is {{ $value | printf "%.0f" }}% full. Add addresses before it runs out.
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#poolalmostfull
+      runbook: vipring help PoolAlmostFull
   - alert: MetalLBBGPSessionDown
     expr: |-
-      count by (job, namespace, peer, vrf) (metallb_bgp_session_up{job=~".+"} == 0 and metallb_bgp_session_up offset 1m == 0)
+      count by (job, namespace, peer, vrf) (
+        metallb_bgp_session_up{job=~".+"} == 0 and metallb_bgp_session_up offset 1m == 0
+        unless on (instance) vipring_maintenance == 1
+      )
     labels: {severity: critical, finding: BgpSessionDown}
     annotations:
       summary: BGP sessions with {{ $labels.peer }} are down.
@@ -76,7 +80,7 @@ groups:
         Speakers without a session: {{ $value }}, including
         {{ range printf "topk(3, vipring_speaker_ready and on (instance) metallb_bgp_session_up{peer=%q} == 0)" $labels.peer
         | query | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring peers` shows why).
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#bgpsessiondown
+      runbook: vipring help BgpSessionDown
 
 - name: vipring
   rules:
@@ -87,7 +91,7 @@ groups:
     annotations:
       summary: No node announces {{ $labels.ip }} of {{ $labels.service }}.
       description: The reason is {{ $labels.reason }}. `vipring explain {{ $labels.service }}` has the details.
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#servicenotannounced
+      runbook: vipring help ServiceNotAnnounced
   # Only a warning, because a Service may be scaled to zero on purpose.
   - alert: VipringNoEndpoints
     expr: max by (namespace, service) (vipring_service_unannounced{reason="noReadyEndpoint"})
@@ -96,7 +100,7 @@ groups:
     annotations:
       summary: No node announces {{ $labels.service }}, because it has no ready endpoint.
       description: Check the selector and the Pods of {{ $labels.service }}.
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#noendpoints
+      runbook: vipring help NoEndpoints
   - alert: VipringAddressConflict
     expr: max by (namespace, ip) (vipring_address_conflict)
     for: 15s
@@ -104,7 +108,7 @@ groups:
     annotations:
       summary: Another machine answers for {{ $labels.ip }}.
       description: Clients may reach the wrong machine. `vipring explain {{ $labels.ip }}` shows its MAC.
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#addressconflict
+      runbook: vipring help AddressConflict
   # Counts the scrapes between which one speaker took addresses over. A failover counts once or twice, whatever its size.
   - alert: VipringAddressFlapping
     expr: max by (namespace) (changes(vipring_moves_total{cause=~"nodeDead|linkLost|stalled|twoOwners"}[15m])) >= 3
@@ -112,7 +116,7 @@ groups:
     annotations:
       summary: Addresses keep moving.
       description: One node took addresses over {{ $value }} times in 15 minutes. `vipring timeline` shows why.
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#addressflapping
+      runbook: vipring help AddressFlapping
   - alert: VipringServicePending
     expr: max by (namespace) (vipring_services_pending) > 0
     for: 5m
@@ -120,7 +124,7 @@ groups:
     annotations:
       summary: Services get no address.
       description: "Services without an address: {{ $value }}. `vipring status` shows why."
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#servicepending
+      runbook: vipring help ServicePending
   # absent() also fires when no controller is left to be scraped.
   - alert: VipringNoLeader
     expr: absent(vipring_controller_at_work == 1)
@@ -129,7 +133,7 @@ groups:
     annotations:
       summary: No controller is active, or Prometheus does not scrape it.
       description: Existing addresses keep working, but new Services get none.
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#noleader
+      runbook: vipring help NoLeader
   - alert: VipringNoSpeakers
     expr: absent(vipring_members)
     for: 2m
@@ -137,28 +141,33 @@ groups:
     annotations:
       summary: No speaker runs, or Prometheus scrapes none.
       description: No address may be announced, and the other alerts on speakers cannot fire. Run `vipring status`.
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#speakerabsent
+      runbook: vipring help SpeakerAbsent
   # A node that had a speaker within the last day, and has none that answers while others do. A reboot has ten minutes.
-  # A deleted Pod has no `up`. Where kube-state-metrics runs, a deleted Node does not count.
+  # A deleted Pod has no `up`. A Node that is deleted or in maintenance does not count, if a speaker reports the Nodes.
   - alert: VipringSpeakerAbsent
     expr: |-
       (
         group by (namespace, node) (last_over_time(vipring_speaker_ready[1d]))
         unless on (namespace, node) vipring_speaker_ready
       ) and on () vipring_members
-      unless on (node) ((last_over_time(kube_node_info[1d]) unless on (node) kube_node_info) and on () kube_node_info)
+      unless on (namespace, node) (
+        group by (namespace, node) (last_over_time(vipring_speaker_ready[1d]))
+        and on (namespace) vipring_node_state
+        unless on (namespace, node) label_join(vipring_node_state{maintenance="false"}, "node", "", "member")
+      )
     for: 10m
     labels: {severity: warning, finding: SpeakerAbsent}
     annotations:
       summary: The speaker on {{ $labels.node }} does not answer.
       description: The node is down, its speaker is down or gone, or Prometheus cannot reach it. Run `vipring status`.
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#speakerabsent
+      runbook: vipring help SpeakerAbsent
   # A missing configuration and a failed link have their own alerts.
   - alert: VipringSpeakerNotReady
     expr: |-
       count by (namespace) (
         (vipring_speaker_ready == 0 and vipring_speaker_ready offset 4m == 0)
         unless on (instance) (metallb_k8s_client_config_loaded_bool == 0 or vipring_links_not_proven > 0)
+        unless on (instance) vipring_maintenance == 1
       )
     for: 1m
     labels: {severity: warning, finding: SpeakerNotReady}
@@ -168,7 +177,7 @@ groups:
         Unready speakers: {{ $value }}, including
         {{ range query "topk(3, vipring_speaker_ready == 0)"
         | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring status` shows why).
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#speakernotready
+      runbook: vipring help SpeakerNotReady
   - alert: VipringSpeakerUnreachable
     expr: count by (namespace) (vipring_speakers_not_reached > 0 and vipring_speakers_not_reached offset 4m > 0)
     for: 1m
@@ -176,7 +185,7 @@ groups:
     annotations:
       summary: Speakers cannot reach each other.
       description: "Speakers that miss another: {{ $value }}. `vipring doctor` names the node at fault."
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#speakerunreachable
+      runbook: vipring help SpeakerUnreachable
   - alert: VipringRingOff
     expr: count by (namespace) (vipring_ring_enabled == 0)
     for: 5m
@@ -184,9 +193,13 @@ groups:
     annotations:
       summary: The ring is off, so speakers do not detect a node's death themselves.
       description: "Speakers without the ring: {{ $value }}. `vipring doctor` shows what to set."
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#ringoff
+      runbook: vipring help RingOff
   - alert: VipringLinkCheckFailed
-    expr: count by (namespace) (vipring_links_not_proven > 0 and vipring_links_not_proven offset 1m > 0)
+    expr: |-
+      count by (namespace) (
+        vipring_links_not_proven > 0 and vipring_links_not_proven offset 1m > 0
+        unless on (instance) vipring_maintenance == 1
+      )
     for: 1m
     labels: {severity: warning, finding: LinkCheckFailed}
     annotations:
@@ -195,9 +208,13 @@ groups:
         Nodes with a failed link: {{ $value }}, including
         {{ range query "topk(3, vipring_speaker_ready and on (instance) vipring_links_not_proven > 0)"
         | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring status` names the interface).
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#linkcheckfailed
+      runbook: vipring help LinkCheckFailed
   - alert: VipringApiServerUnreachable
-    expr: count by (namespace) (vipring_api_connected == 0 and vipring_api_connected offset 4m == 0)
+    expr: |-
+      count by (namespace) (
+        vipring_api_connected == 0 and vipring_api_connected offset 4m == 0
+        unless on (instance) vipring_maintenance == 1
+      )
     for: 1m
     labels: {severity: warning, finding: ApiServerUnreachable}
     annotations:
@@ -206,12 +223,13 @@ groups:
         Disconnected speakers: {{ $value }}, including
         {{ range query "topk(3, vipring_speaker_ready and on (instance) vipring_api_connected == 0)"
         | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(their logs have the error).
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#apiserverunreachable
+      runbook: vipring help ApiServerUnreachable
   # If the BGP session is down too, MetalLBBGPSessionDown fires instead.
   - alert: VipringBfdDown
     expr: |-
       count by (namespace, peer, vrf) (
         metallb_bfd_session_up == 0 and metallb_bfd_session_up offset 1m == 0 and metallb_bgp_session_up == 1
+        unless on (instance) vipring_maintenance == 1
       )
     for: 1m
     labels: {severity: warning, finding: BfdDown}
@@ -221,9 +239,9 @@ groups:
         Speakers without BFD: {{ $value }}, including
         {{ range printf "topk(3, vipring_speaker_ready and on (instance) metallb_bfd_session_up{peer=%q} == 0)" $labels.peer
         | query | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring peers` has the states).
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#bfddown
+      runbook: vipring help BfdDown
   - alert: VipringKubeProxyRulesLost
-    expr: count by (namespace) (vipring_kube_proxy_rules_lost == 1)
+    expr: count by (namespace) (vipring_kube_proxy_rules_lost == 1 unless on (instance) vipring_maintenance == 1)
     for: 1m
     labels: {severity: critical, finding: KubeProxyRulesLost}
     annotations:
@@ -232,9 +250,43 @@ groups:
         Nodes without the rules: {{ $value }}, including
         {{ range query "topk(3, vipring_speaker_ready and on (instance) vipring_kube_proxy_rules_lost == 1)"
         | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(restart kube-proxy there).
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#kubeproxyruleslost
+      runbook: vipring help KubeProxyRulesLost
+  # The relay worked on this node within the last day. After that day, VipringRelayUnavailable fires instead.
+  - alert: VipringRelayStopped
+    expr: |-
+      count by (namespace) (
+        vipring_relay_unavailable == 1 and on (instance) max_over_time(vipring_relay_active[1d]) == 1
+        unless on (instance) (vipring_kube_proxy_rules_lost == 1 or vipring_maintenance == 1)
+      )
+    for: 5m
+    labels: {severity: warning, finding: RelayUnavailable}
+    annotations:
+      summary: The relay has stopped working, so open connections break or hang in a move.
+      description: >-
+        Nodes that have lost the relay: {{ $value }}, including
+        {{ range query "topk(3, vipring_speaker_ready and on (instance) vipring_relay_unavailable == 1)"
+        | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring status` shows why).
+      runbook: vipring help RelayUnavailable
+  # The rules work and other nodes are alive, but none passes the probes that one passed within the last day.
+  - alert: VipringRelayBlocked
+    expr: |-
+      count by (namespace) (
+        vipring_relay_neighbours{state="proven"} == 0
+        and on (instance) max_over_time(vipring_relay_neighbours{state="proven"}[1d]) > 0
+        and on (instance) vipring_relay_neighbours{state="alive"} > 0
+        and on (instance) vipring_members{state="alive"} > 1
+        and on (instance) vipring_relay_active == 1
+        unless on (instance) vipring_maintenance == 1
+      )
+    for: 5m
+    labels: {severity: warning, finding: AddressUnprotected}
+    annotations:
+      summary: Relayed packets no longer reach other nodes, so open connections break or hang in a move.
+      description: "Nodes whose relay reaches no other: {{ $value }}. Check what has changed in switches and firewalls."
+      runbook: vipring help AddressUnprotected
   - alert: VipringRelayUnavailable
-    expr: count by (namespace) (vipring_relay_unavailable == 1)
+    expr: |-
+      count by (namespace) (vipring_relay_unavailable == 1 unless on (instance) max_over_time(vipring_relay_active[1d]) == 1)
     for: 15m
     labels: {severity: info, finding: RelayUnavailable}
     annotations:
@@ -243,18 +295,31 @@ groups:
         Nodes without the relay: {{ $value }}, including
         {{ range query "topk(3, vipring_speaker_ready and on (instance) vipring_relay_unavailable == 1)"
         | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring doctor` shows why).
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#relayunavailable
+      runbook: vipring help RelayUnavailable
+  - alert: VipringNoReporter
+    expr: group by (namespace) (vipring_reporter_installed == 1) unless on (namespace) vipring_reporter_reports_total
+    for: 5m
+    labels: {severity: warning, finding: ReporterCannotWork}
+    annotations:
+      summary: The reporter is installed, but none of its Pods runs, or Prometheus scrapes none.
+      description: A dead node's Pods would stay in their Services until Kubernetes notices. Run `vipring status`.
+      runbook: vipring help ReporterCannotWork
+  # While a node is down, too few speakers may be left to confirm a further death. The node has its own alerts.
   - alert: VipringReporterCannotWork
     expr: |-
       count by (namespace, code) (
         vipring_reporter_obstacle{code!="cannotPublish"} == 1 and vipring_reporter_obstacle offset 4m == 1
+        unless (
+          vipring_reporter_obstacle{code=~"noSpeakers|noQuorum|notInRing|nodeUnreachable"}
+          and on (namespace) last_over_time(vipring_node_state{state="dead"}[5m])
+        )
       )
     for: 1m
     labels: {severity: warning, finding: ReporterCannotWork}
     annotations:
       summary: A reporter may not be able to mark the Pods of a node that dies.
       description: "Reporters with the obstacle {{ $labels.code }}: {{ $value }}. `vipring status` shows what to do."
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#reportercannotwork
+      runbook: vipring help ReporterCannotWork
   - alert: VipringReporterCannotPublish
     expr: |-
       count by (namespace) (
@@ -265,4 +330,22 @@ groups:
     annotations:
       summary: Pods are still marked, but open connections to them may not be reset.
       description: "Reporters that cannot publish the addresses of marked Pods: {{ $value }}. `vipring status` shows what to do."
-      runbook_url: https://vipring.invalid/docs/reference/trouble.md#resetsunavailable
+      runbook: vipring help ResetsUnavailable
+
+# With the usual scrape interval of 30 s, this group's interval lets a death show within a minute.
+- name: vipring-nodes
+  interval: 10s
+  rules:
+  # This wakes nobody. If the failover has not worked, VipringServiceNotAnnounced fires too.
+  # A speaker that Prometheus still scrapes is not down. The minute bridges a change of the reporting speaker.
+  - alert: VipringNodeDown
+    expr: |-
+      group by (namespace, node) (
+        label_join(last_over_time(vipring_node_state{state="dead", maintenance="false"}[1m]), "node", "", "member")
+      )
+      unless on (namespace, node) vipring_speaker_ready
+    labels: {severity: info, finding: NodeDown}
+    annotations:
+      summary: The node {{ $labels.node }} is down.
+      description: Other nodes take its addresses over. `vipring timeline` shows the failover.
+      runbook: vipring help NodeDown

@@ -68,9 +68,11 @@ def test_the_alerts_have_metallbs_names_and_use_metrics_that_exist(helm: Helm) -
         "Mine",
     ]
     # tests/unit/test_manual.py compares this page with the programs.
-    exported = re.findall(r"`(metallb_\w+)", (MANIFESTS.parent / "docs" / "reference/metrics.md").read_text())
-    used = set(re.findall(r"metallb_\w+", " ".join(found.values())))
-    assert len(used) == 5
+    exported = re.findall(
+        r"`((?:metallb|vipring)_\w+)", (MANIFESTS.parent / "docs" / "reference/metrics.md").read_text()
+    )
+    used = set(re.findall(r"(?:metallb|vipring)_\w+", " ".join(found.values())))
+    assert len(used) == 7
     assert used <= set(exported)
 
 
@@ -119,6 +121,25 @@ def test_the_rules_are_those_of_the_file_for_the_jobs_of_the_release(each_helm: 
         assert message == rule["annotations"]["summary"]
         rule["expr"] = re.sub(r'job=~"metallb\|.*?"', 'job=~".+"', rule["expr"])
     assert found == RULES
+
+
+def test_the_former_default_of_the_runbook_gives_no_link(helm: Helm) -> None:
+    found = helm.render(with_rules(runbookURL="https://vipring.invalid/docs/reference/trouble.md"))
+    assert "runbook_url" not in json.dumps(found["PrometheusRule/metallb"])
+
+
+def test_a_death_keeps_its_quick_group_and_no_group_is_empty(helm: Helm) -> None:
+    def intervals(**values: object) -> list[str | None]:
+        groups = helm.render(with_rules(**values))["PrometheusRule/metallb"]["spec"]["groups"]
+        return [group.get("interval") for group in groups]
+
+    assert intervals() == [None, None, "10s"]
+    assert intervals(vipringAlerts={"disabled": ["VipringNodeDown"]}) == [None, None]
+
+
+def test_an_enabled_reporter_is_expected_also_without_resets(helm: Helm) -> None:
+    found = rules_of(helm.render(with_rules() | {"reporter": {"enabled": True}}))
+    assert found["VipringNoReporter"]["expr"].startswith("group by (namespace) (vipring_speaker_ready{job=~")
 
 
 def test_the_values_change_the_rules(helm: Helm) -> None:

@@ -21,6 +21,7 @@ from chaos.lab.lab import Lab
 from chaos.lab.plan import NODE_ASN, ROUTED_POOL, ROUTER_ASN, STRANGER
 from chaos.lab.routers.config import Bfd
 from chaos.stage import Stage
+from cluster import markedpods
 from cluster.objects import Pod
 from election.order import digest
 from tests.lab.support.bgp_cluster import ROUTER
@@ -66,7 +67,10 @@ async def install_with_faults(lab):
             *install.echo_objects(lab.nodes, services),
         ]
     )
-    await lab.apply(install.manifest("vipring.yaml"))
+    # This is all that the speakers see of a reporter that has no Pod.
+    published = {"name": markedpods.NAME, "namespace": install.NAMESPACE}
+    await lab.apply([{"apiVersion": "v1", "kind": "ConfigMap", "metadata": published}])
+    await lab.apply(install.vipring(["--reset-connections"]))
     await Stage(lab).ring_is(lab.nodes, PATIENCE_S)
 
 
@@ -108,12 +112,17 @@ async def start_prometheus(lab, directory):
     await lab.switch_exec([program("prometheus"), *(f"--{name}={value}" for name, value in flags.items())])
 
 
+def filled(expr):
+    """A query of the dashboard, with values for Grafana's variables."""
+    return re.sub(r"\$\w+", lambda found: VARIABLES[found[0]], expr)
+
+
 async def without_data(lab, since):
     """The dashboard's queries that give no number, asked as Grafana asks them."""
     empty = []
     for panel in PANELS:
         for target in panel["targets"]:
-            expr = re.sub(r"\$\w+", lambda found: VARIABLES[found[0]], target["expr"])
+            expr = filled(target["expr"])
             if target["instant"]:
                 found = await query(lab, expr)
             else:
@@ -189,7 +198,13 @@ async def test_alerts_and_dashboard_on_a_lab_with_a_router_and_a_failover(lab, c
 
     await until(lab, f'ALERTS{{alertname="VipringAddressConflict", alertstate="firing", ip="{cut.taken}"}}')
     await until(lab, 'ALERTS{alertname="VipringServiceNotAnnounced", service="default/unadvertised"}')
-    await until(lab, 'ALERTS{finding="PoolAlmostFull", alertstate="firing", pool="full"}')
+    await until(lab, f'ALERTS{{alertname="VipringNodeDown", alertstate="firing", node="{cut.dead}"}}')
+    await until(lab, 'ALERTS{alertname="VipringNoReporter"}')
+    await until(lab, 'vipring_pool_addresses_in_use{pool="full"} == 1')
+    assert not await query(lab, 'ALERTS{pool="full"}')
+    for title in ("Dead members", "Unready speakers", "Failovers"):
+        (panel,) = [panel for panel in PANELS if panel["title"] == title]
+        await until(lab, f"({filled(panel['targets'][0]['expr'])}) == 1")
     assert await without_data(lab, cut.since) == []
 
     rules = [rule for group in (await ask(lab, "rules"))["groups"] for rule in group["rules"]]

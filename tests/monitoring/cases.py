@@ -11,7 +11,12 @@ VIP = 'service="default/web",ip="198.18.1.0"'
 LOADED = "metallb_k8s_client_config_loaded_bool"
 STALE = "metallb_k8s_client_config_stale_bool"
 BGP, BFD = (f'metallb_{name}_session_up{{peer="{PEER}"}}' for name in ("bgp", "bfd"))
-IN_USE = 'metallb_allocator_addresses_in_use_total{pool="lan"}'
+IN_USE, SIZE = (f'vipring_pool_addresses{suffix}{{pool="lan",family="IPv4"}}' for suffix in ("_in_use", ""))
+FIXED, WAITING = (f'vipring_pool_{name}{{pool="lan"}}' for name in ("fixed", "services_waiting"))
+PROVEN, UNPROVEN = (f'vipring_relay_neighbours{{state="{state}"}}' for state in ("proven", "alive"))
+NO_RELAY = {"vipring_relay_active": 0, "vipring_relay_unavailable": 1, PROVEN: 0}
+NO_QUORUM = 'vipring_reporter_obstacle{code="noQuorum"}'
+NODE_STATE = 'vipring_node_state{member="%s",state="%s",maintenance="%s"}'
 READY = "vipring_speaker_ready"
 LEADS = "vipring_controller_at_work"
 API = "vipring_api_connected"
@@ -29,23 +34,47 @@ NO_NODE, NO_POD = (
 SPEAKER = {
     **dict.fromkeys(("up", READY, LOADED, API, BGP, BFD, "vipring_ring_enabled"), 1),
     **dict.fromkeys((STALE, MISSES, LINKS, DEAD, PLANNED, "vipring_relay_unavailable"), 0),
-    "vipring_kube_proxy_rules_lost": 0,
+    **dict.fromkeys(("vipring_kube_proxy_rules_lost", "vipring_maintenance", UNPROVEN), 0),
+    **dict.fromkeys(("vipring_relay_active", "vipring_reporter_installed"), 1),
+    PROVEN: 4,
     'vipring_members{state="alive"}': len(NODES),
 }
 LEADER = {
     **dict.fromkeys(("up", LEADS, LOADED), 1),
-    **dict.fromkeys((STALE, "vipring_services_pending"), 0),
+    **dict.fromkeys((STALE, FIXED, WAITING, "vipring_services_pending"), 0),
     IN_USE: 10,
-    'metallb_allocator_addresses_total{pool="lan"}': 100,
+    SIZE: 100,
+    'vipring_pool_addresses_in_use{pool="lan",family="IPv6"}': 10,
+    'vipring_pool_addresses{pool="lan",family="IPv6"}': 65536,
 }
 STANDBY = {"up": 1, LEADS: 0}
-REPORTER = {"up": 1, NO_POLICY: 0, NO_SPEAKERS: 0, UNPUBLISHED: 0}
-HEALTHY = {**dict.fromkeys(NODES, SPEAKER), "c1": LEADER, "c2": STANDBY, "r1": REPORTER, "r2": REPORTER}
+REPORTER = {
+    "up": 1,
+    NO_POLICY: 0,
+    NO_SPEAKERS: 0,
+    NO_QUORUM: 0,
+    UNPUBLISHED: 0,
+    "vipring_reporter_reports_total": 0,
+}
+WITNESS = "n12"
+"""The speaker that reports the state of all Nodes."""
+HEALTHY = {
+    **dict.fromkeys(NODES, SPEAKER),
+    WITNESS: SPEAKER | {NODE_STATE % (node, "alive", "false"): 1 for node in NODES},
+    "c1": LEADER,
+    "c2": STANDBY,
+    "r1": REPORTER,
+    "r2": REPORTER,
+}
 STARTING = {**dict.fromkeys((READY, LOADED, API, BGP, BFD), 0), MISSES: 1, LINKS: 1}
 DOWN = {"up": 0}
 GONE = {"up": None}
-NODE_INFO = 'kube_node_info{node="%s"}'
-LISTED = {NODE_INFO % node: 1 for node in ("n01", "n04")}
+ABSENT = (
+    {"node": "n04"},
+    "The node is down, its speaker is down or gone, or Prometheus cannot reach it. Run `vipring status`.",
+)
+NODE_DOWN = ({"node": "n04"}, "Other nodes take its addresses over. `vipring timeline` shows the failover.")
+POOL_ALERTS = ("MetalLBAddressPoolExhausted", "MetalLBAddressPoolUsage75Percent")
 
 
 class Change(NamedTuple):
@@ -58,11 +87,23 @@ class Change(NamedTuple):
 
 
 class Case(NamedTuple):
-    """`fires` has each alert's own labels and description at the end. `quiet` names alerts that it comes close to."""
+    """`fires` has each alert's own labels and description at the end.
+
+    `passing` names the alerts that fire and end before that, and `quiet` those that the case comes close to.
+    """
 
     changes: list[Change]
     fires: dict[str, tuple[dict[str, str], str]] = {}  # noqa: RUF012  (only read)
     quiet: tuple[str, ...] = ()
+    passing: tuple[str, ...] = ()
+
+
+def seen_as(node, state, start=5, end=END_MIN + 1, *, maintenance="false"):
+    """The witness reports this state of a node. None stands for a deleted Node."""
+    values = {NODE_STATE % (node, "alive", "false"): None}
+    if state is not None:
+        values[NODE_STATE % (node, state, maintenance)] = 1
+    return Change((WITNESS,), values, start, end)
 
 
 def usage(percent, *levels):
@@ -76,6 +117,7 @@ def rolling_update(starting):
         start = 2 + number
         yield Change((node,), DOWN, start - 0.5, start)
         yield Change((node,), starting, start, start + 1)
+        yield seen_as(node, "absent", start - 0.5, start)
         yield Change(("n01",), {PLANNED: number + 1}, start)
     yield Change(("c1", "c2"), DOWN, 2, 3)
 
@@ -91,6 +133,7 @@ CASES = {
             "VipringApiServerUnreachable",
             "VipringLinkCheckFailed",
             "VipringNoLeader",
+            "VipringNodeDown",
             "VipringSpeakerUnreachable",
         ),
     ),
@@ -106,8 +149,34 @@ CASES = {
             Change(NODES[1:], {DEAD: 200, MISSES: 1}, 5, 6),
             Change(NODES[1:], {DEAD: 400}, 5.5),
             Change(("n02",), {NO_NODE: 1}, 5, 6),
+            Change(("r1", "r2"), {NO_QUORUM: 1}, 5, 14.5),
+            seen_as("n01", "dead", 5, 13),
         ],
-        quiet=("VipringSpeakerAbsent", "VipringAddressFlapping", "VipringServiceNotAnnounced"),
+        quiet=(
+            "VipringSpeakerAbsent",
+            "VipringAddressFlapping",
+            "VipringReporterCannotWork",
+            "VipringServiceNotAnnounced",
+        ),
+        passing=("VipringNodeDown",),
+    ),
+    "a node died half a minute ago": Case(
+        [Change(("n04",), DOWN, END_MIN - 0.5), seen_as("n04", "dead", END_MIN - 0.5)],
+        {"VipringNodeDown": NODE_DOWN},
+    ),
+    "the ring has lost a speaker that Prometheus still scrapes": Case(
+        [seen_as("n04", "dead")], quiet=("VipringNodeDown",)
+    ),
+    "a node in maintenance loses its links, and is switched off": Case(
+        [
+            seen_as("n04", "alive", 1, 12, maintenance="true"),
+            seen_as("n04", "dead", 12, maintenance="true"),
+            Change(("n04",), {"vipring_maintenance": 1, "vipring_kube_proxy_rules_lost": 1}, 1),
+            Change(("n04",), {**NO_RELAY, READY: 0, API: 0, BGP: 0, BFD: 0, LINKS: 1}, 2),
+            Change(("n04",), DOWN, 12),
+            Change(("r1", "r2"), {NO_QUORUM: 1}, 12),
+        ],
+        quiet=("VipringNodeDown", "VipringSpeakerAbsent", "VipringLinkCheckFailed", "MetalLBBGPSessionDown"),
     ),
     "mistakes that are corrected at once": Case(
         [
@@ -115,6 +184,8 @@ CASES = {
             Change(("c1",), {"vipring_services_pending": 1}, 5, 9),
             Change(("n01",), {CONFLICT: 1}, 5, 5.5),
             Change(("n01",), {NO_POD: 1, "vipring_ring_enabled": 0, "vipring_relay_unavailable": 1}, 5, 9),
+            Change(("n03",), {PROVEN: 0, UNPROVEN: 4}, 5, 9),
+            Change(("r1", "r2"), GONE, 5, 9),
             Change(("n02",), {"vipring_kube_proxy_rules_lost": 1}, 5, 5.5),
             Change(NODES, {BFD: 0}, 5, 6.5),
         ],
@@ -124,6 +195,9 @@ CASES = {
             "VipringBfdDown",
             "VipringKubeProxyRulesLost",
             "VipringNoEndpoints",
+            "VipringNoReporter",
+            "VipringRelayBlocked",
+            "VipringRelayStopped",
             "VipringRelayUnavailable",
             "VipringRingOff",
             "VipringServicePending",
@@ -156,13 +230,14 @@ CASES = {
         usage(95, 75, 85),
         quiet=("MetalLBAddressPoolUsage95Percent", "MetalLBAddressPoolExhausted"),
     ),
-    "a full pool": Case(
-        [Change(("c1",), {IN_USE: 100})],
+    "a full pool": Case([Change(("c1",), {IN_USE: 100})], usage(100, 75, 85, 95)),
+    "a pool of nine addresses is in use": Case([Change(("c1",), {IN_USE: 9, SIZE: 9})], quiet=POOL_ALERTS),
+    "Services wait for a pool of one address": Case(
+        [Change(("c1",), {IN_USE: 1, SIZE: 1, WAITING: 2})],
         {
-            **usage(100, 75, 85, 95),
             "MetalLBAddressPoolExhausted": (
                 {"pool": "lan"},
-                "All 100 addresses of the pool lan are in use. New Services get none from it.",
+                "Services that wait for an address of the pool lan: 2. Add addresses to it.",
             ),
         },
     ),
@@ -249,30 +324,19 @@ CASES = {
         },
         quiet=("VipringSpeakerAbsent",),
     ),
-    **{
-        name: Case(
-            changes,
-            {
-                "VipringSpeakerAbsent": (
-                    {"node": "n04"},
-                    "The node is down, its speaker is down or gone, or Prometheus cannot reach it. "
-                    "Run `vipring status`.",
-                )
-            },
-        )
-        for name, changes in {
-            "a node stays down": [Change(("n04",), DOWN)],
-            "a speaker's Pod is gone": [Change(("n04",), GONE)],
-            "a speaker's Pod is gone, and its Node is not": [
-                Change(("n04",), GONE),
-                Change(("c2",), LISTED, 0),
-            ],
-            "kube-state-metrics ends with the node": [Change(("n04",), GONE), Change(("c2",), LISTED, 0, 5)],
-        }.items()
-    },
+    "a node stays down": Case(
+        [Change(("n04",), DOWN), seen_as("n04", "dead")],
+        {"VipringSpeakerAbsent": ABSENT, "VipringNodeDown": NODE_DOWN},
+    ),
+    "a speaker's Pod is gone": Case(
+        [Change(("n04",), GONE), seen_as("n04", "absent")], {"VipringSpeakerAbsent": ABSENT}
+    ),
+    "Prometheus cannot reach a speaker": Case([Change(("n04",), DOWN)], {"VipringSpeakerAbsent": ABSENT}),
+    "no speaker reports the Nodes": Case(
+        [Change(("n04",), DOWN), *(seen_as(node, None) for node in NODES)], {"VipringSpeakerAbsent": ABSENT}
+    ),
     "a Node is deleted": Case(
-        [Change(("n04",), GONE), Change(("c2",), LISTED, 0, 6), Change(("c2",), {NODE_INFO % "n01": 1})],
-        quiet=("VipringSpeakerAbsent",),
+        [Change(("n04",), GONE), seen_as("n04", None)], quiet=("VipringSpeakerAbsent", "VipringNodeDown")
     ),
     "a speaker stays unready": Case(
         [Change(("n05",), {READY: 0})],
@@ -320,13 +384,47 @@ CASES = {
         },
     ),
     "a kernel lacks what the relay needs": Case(
-        [Change(("n09",), {"vipring_relay_unavailable": 1})],
+        [Change(("n09",), NO_RELAY, 0)],
         {
             "VipringRelayUnavailable": (
                 {},
                 "Nodes without the relay: 1, including n09 (`vipring doctor` shows why).",
             )
         },
+    ),
+    "the relay stops working": Case(
+        [Change(("n09",), NO_RELAY)],
+        {
+            "VipringRelayStopped": (
+                {},
+                "Nodes that have lost the relay: 1, including n09 (`vipring status` shows why).",
+            )
+        },
+    ),
+    "a switch begins to drop relayed packets": Case(
+        [Change(NODES, {PROVEN: 0, UNPROVEN: 4})],
+        {
+            "VipringRelayBlocked": (
+                {},
+                "Nodes whose relay reaches no other: 12. Check what has changed in switches and firewalls.",
+            )
+        },
+    ),
+    "a node has always been behind a router": Case(
+        [Change(("n09",), {PROVEN: 0, UNPROVEN: 4}, 0)], quiet=("VipringRelayBlocked",)
+    ),
+    "the reporter never gets a Pod": Case(
+        [Change(("r1", "r2"), GONE, 0)],
+        {
+            "VipringNoReporter": (
+                {},
+                "A dead node's Pods would stay in their Services until Kubernetes notices. Run `vipring status`.",
+            )
+        },
+    ),
+    "the reporter is uninstalled": Case(
+        [Change(("r1", "r2"), GONE), Change(NODES, {"vipring_reporter_installed": 0})],
+        quiet=("VipringNoReporter",),
     ),
     "the reporters' policy is deleted": Case(
         [Change(("r1", "r2"), {NO_POLICY: 1})],

@@ -66,7 +66,7 @@ ELSEWHERE = {
     },
 }
 """By page and language."""
-SIMULATION, MONITORING = "docs/internals/simulation.md", "manifests/monitoring/README.md"
+SIMULATION, MONITORING = "docs/internals/simulation.md", "docs/guide/monitoring.md"
 LARGE_CLUSTERS = "docs/reference/large-clusters.md"
 NO_EXAMPLES = ("text", "mermaid")
 SHELL = ("", "sh", "console")

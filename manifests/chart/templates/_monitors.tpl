@@ -46,10 +46,14 @@ relabelings: {{- toYaml . | nindent 2 }}
 {{- define "vipring.alert" -}}
 {{- $rule := first . -}}
 {{- $values := index . 1 -}}
+{{- $finding := $rule.labels.finding -}}
 {{- range $key, $value := $values.labels }}{{ $_ := set $rule.labels $key (toString $value) }}{{ end -}}
 {{- with $values.excludePools }}{{ $_ := set $rule "expr" (replace `pool!~""` (printf "pool!~%q" .) $rule.expr) }}{{ end -}}
 {{- $annotations := $rule.annotations -}}
-{{- $_ := set $annotations "runbook_url" (printf "%s#%s" (last .) (splitList "#" $annotations.runbook_url | last)) -}}
+{{- /* --reuse-values carries along the former default, which leads nowhere. */ -}}
+{{- if and (last .) (not (hasPrefix "https://vipring.invalid/" (last .))) -}}
+  {{- $_ := set $annotations "runbook_url" (printf "%s#%s" (last .) (lower $finding)) -}}
+{{- end -}}
 {{- /* Older versions of MetalLB's alerts have this annotation, and receivers may print it. */ -}}
 {{- $_ := set $annotations "message" $annotations.summary -}}
 {{- toYaml (list $rule) -}}

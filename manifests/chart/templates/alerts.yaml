@@ -29,6 +29,10 @@
     {{- fail (printf "prometheus.prometheusRule.vipringAlerts.disabled: %q is not one of vipring's own alerts. docs/reference/metrics.md lists them." .) }}
   {{- end }}
 {{- end }}
+{{- /* Speakers know of the reporter only with --reset-connections, but the chart always does. */}}
+{{- if $v.reporter.enabled }}
+  {{- $_ := set $known.VipringNoReporter "expr" (replace "vipring_reporter_installed == 1" (printf "vipring_speaker_ready{%s}" $job) $known.VipringNoReporter.expr) }}
+{{- end }}
 {{- if not $v.speaker.enabled }}{{ $off = append $off "VipringNoSpeakers" }}{{ end }}
 {{- if not $v.controller.enabled }}{{ $off = append $off "VipringNoLeader" }}{{ end }}
 apiVersion: monitoring.coreos.com/v1
@@ -47,12 +51,21 @@ spec:
     {{- toYaml . | nindent 4 }}
     {{- end }}
   {{- if $rules.vipringAlerts.enabled }}
-  - name: {{ $fullname }}.vipring
+  {{- range $group := rest $file.groups }}
+  {{- $kept := list }}
+  {{- range $group.rules }}
+    {{- if not (has .alert $off) }}{{ $kept = append $kept . }}{{ end }}
+  {{- end }}
+  {{- if $kept }}
+  - name: {{ $fullname }}.{{ $group.name }}
+    {{- with $group.interval }}
+    interval: {{ . }}
+    {{- end }}
     rules:
-    {{- range (last $file.groups).rules }}
-    {{- if not (has .alert $off) }}
+    {{- range $kept }}
     {{- include "vipring.alert" (list . $rules.vipringAlerts $rules.runbookURL) | nindent 4 }}
     {{- end }}
-    {{- end }}
+  {{- end }}
+  {{- end }}
   {{- end }}
 {{- end }}
