@@ -1,4 +1,4 @@
-"""Decides who may read the pages of a daemon's HTTP port (docs/decisions/074-metrics-with-a-login.md)."""
+"""Decides who may read the pages of a daemon's HTTP port (docs/decisions/133-login.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-{{/* Who may read /metrics on the HTTP port (docs/decisions/074-metrics-with-a-login.md). */}}
+{{/* Who may read /metrics on the HTTP port (docs/decisions/133-login.md). */}}
 
 {{/*
 Takes the values, whose secureMetricsPort is settled. Sets prometheus.plainMetrics to true if the user has asked for metrics without a login,
