@@ -106,7 +106,9 @@ def test_every_log_event_is_explained() -> None:
 def test_every_kubernetes_event_is_explained_with_its_type() -> None:
     compare("reference/events.md", "events", {reason for reason, _ in kubernetes_events()})
     assert {
-        (row[0].strip("`"), row[1]) for row in rows("reference/events.md", "events")
+        (row[0].strip("`"), kind)
+        for row in rows("reference/events.md", "events")
+        for kind in row[1].split(" or ")
     } == kubernetes_events()
 
 
