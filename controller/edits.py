@@ -20,6 +20,7 @@ class EditCode(StrEnum):
     """Why the pools no longer let a Service have its address. The values appear in /status and `timeline --json`."""
 
     POOL_DELETED = "poolDeleted"
+    POOL_INVALID = "poolInvalid"
     ADDRESS_REMOVED = "addressRemoved"
     OTHER_POOL_REQUESTED = "otherPoolRequested"
     SERVICE_EXCLUDED = "serviceExcluded"
@@ -34,12 +35,14 @@ class Edit(NamedTuple):
 
 _WORDS: Final[dict[str, str]] = {
     EditCode.POOL_DELETED: "{pool}, which had {addresses}, was deleted",
+    EditCode.POOL_INVALID: "{pool}, which should have {addresses}, is invalid",
     EditCode.ADDRESS_REMOVED: "an edit removed {addresses} from {pool}",
     EditCode.OTHER_POOL_REQUESTED: "{pool} has {addresses}, but the Service requests another pool",
     EditCode.SERVICE_EXCLUDED: "{pool} has {addresses}, but its serviceAllocation leaves the Service out",
 }
 _UNDO: Final = {
     EditCode.POOL_DELETED: "create {pool} again",
+    EditCode.POOL_INVALID: "correct {pool}",
     EditCode.ADDRESS_REMOVED: "put {addresses} back into {pool}",
     EditCode.OTHER_POOL_REQUESTED: "name {pool} in the Service's annotation {annotation}",
     EditCode.SERVICE_EXCLUDED: "let spec.serviceAllocation of {pool} select the Service again",
@@ -50,6 +53,10 @@ def edit_against(service: Service, address: Address, former_pool: str, allocator
     """Return why the pools do not let the Service have an address of `former_pool`, or None if they do."""
     home = allocator.pool_at(address)
     if home is None:
+        if (invalid := allocator.invalid.listing(address)) is not None:
+            return Edit(EditCode.POOL_INVALID, invalid)
+        if allocator.invalid.is_left_out(former_pool):
+            return Edit(EditCode.POOL_INVALID, former_pool)
         code = EditCode.ADDRESS_REMOVED if allocator.has_pool(former_pool) else EditCode.POOL_DELETED
         return Edit(code, former_pool)
     if first_annotation(service, POOL_ANNOTATIONS)[1] not in ("", home):

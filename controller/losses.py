@@ -12,11 +12,11 @@ from typing import Final
 import msgspec
 
 from cluster.address import Address
-from cluster.annotations import FROM_POOL
+from cluster.annotations import FROM_POOL, POOL_ANNOTATIONS, first_annotation
 from cluster.config.model import Config
 from cluster.objects import Service
 from controller.allocator import Allocator
-from controller.edits import Edit, edit_against, edit_in_words, requesting, undoing, valid_requests
+from controller.edits import Edit, EditCode, edit_against, edit_in_words, requesting, undoing, valid_requests
 from controller.errors import AllocationError
 from controller.outcome import CLEAR_ASSIGNMENT, WAITING_FOR_POOL, EventFact, Outcome, taken_event
 from controller.service import awaited_pool, terms_of
@@ -129,6 +129,10 @@ class Losses:
         pool = known.edit.pool if known is not None else self._former_pool(service, address)
         edit = edit_against(service, address, pool, self._allocator)
         if edit is None:
+            return None
+        asked = first_annotation(service, POOL_ANNOTATIONS)[1]
+        if edit.code is EditCode.OTHER_POOL_REQUESTED and asked in self._allocator.invalid:
+            # The Service wants to move, and only waits for that pool to be corrected.
             return None
         return _Loss(address, edit, self.now if known is None else known.edited_at)
 

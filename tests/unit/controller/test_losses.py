@@ -9,6 +9,8 @@ from msgspec.structs import replace
 
 from cluster.config.orphans import GRACE_S
 from controller.losses import KEPT_S, MOST_OF_SERVICE, OPEN_S
+from tests import resources as trees
+from tests.invalidpools import World
 from tests.unit.controller.builders import dual, kept, patched, pool, resources, service
 from tests.unit.controller.simulated import Cluster
 
@@ -181,3 +183,21 @@ def test_a_tenant_cannot_grow_the_record():
         assert cluster.run_and_read_ips(GRACE_S) == []
         assert annotate(cluster, {POOL: "a"}) == [A0]
     assert len(lost(cluster)) == MOST_OF_SERVICE
+
+
+def test_a_pool_that_is_left_out_is_called_invalid_and_not_deleted():
+    world = World(trees.pool(name="lan", addresses=f"{A0}/28"), trees.l2())
+    world.add(service())
+    world.apply(trees.pool(name="lan", addresses=f"{A1}-{A0}"))
+    world.copy = None
+    world.restart()
+    (loss,) = world.controller.core.lost_addresses(0)
+    assert (loss.edit, loss.pool, loss.lost_ago_s) == ("poolInvalid", "lan", None)
+
+
+def test_a_service_that_waits_to_move_to_an_invalid_pool_loses_nothing():
+    world = World(trees.pool(name="lan", addresses=f"{A0}/28"), trees.l2())
+    world.add(service())
+    world.apply(trees.pool(name="new", addresses=f"{B0}-{A1}"))
+    assert annotate(world.controller, {POOL: "new"}) == [A0]
+    assert lost(world.controller) == ()
