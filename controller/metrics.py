@@ -149,11 +149,17 @@ class ControllerCollector(Collector):
 
 def _demand(core: Reconciler, pools: Sequence[str]) -> Iterator[Metric]:
     """The metrics that tell whether a full pool is a fault."""
+    fixed = GaugeMetricFamily(
+        "vipring_pool_fixed",
+        "1 if the pool has no automatic assignment, and each of its Services requests its own address.",
+        labels=["pool"],
+    )
     waiting = GaugeMetricFamily(
         "vipring_pool_services_waiting",
         "Services that lack an address because the pool is full.",
         labels=["pool"],
     )
+    fixed_pools = core.fixed_pools()
     waiting_for = Counter(
         pool
         for pending in core.pending.values()
@@ -161,8 +167,9 @@ def _demand(core: Reconciler, pools: Sequence[str]) -> Iterator[Metric]:
         for pool in pending.advice.pools
     )
     for pool in pools:
+        fixed.add_metric([pool], int(pool in fixed_pools))
         waiting.add_metric([pool], waiting_for[pool])
-    yield waiting
+    yield from (fixed, waiting)
 
 
 def _by_family(usages: Sequence[PoolUsage]) -> Iterator[Metric]:

@@ -36,11 +36,12 @@ groups:
       summary: The pool {{ $labels.pool }} has no free address.
       description: "Services that wait for an address of the pool {{ $labels.pool }}: {{ $value }}. Add addresses to it."
       runbook: vipring help PoolExhausted
-  # The fuller IP family counts. A pool of fewer than ten addresses is meant to be full.
+  # The fuller IP family counts. A pool of fewer than ten addresses, or of fixed ones, is meant to be full.
   - alert: MetalLBAddressPoolUsage75Percent
     expr: |-
       max by (job, namespace, pool) (
         100 * vipring_pool_addresses_in_use{pool!~""} / (vipring_pool_addresses >= 10)
+        unless on (instance, pool) vipring_pool_fixed == 1
       ) > 75
     labels: {severity: warning, finding: PoolAlmostFull}
     annotations:
@@ -51,6 +52,7 @@ groups:
     expr: |-
       max by (job, namespace, pool) (
         100 * vipring_pool_addresses_in_use{pool!~""} / (vipring_pool_addresses >= 10)
+        unless on (instance, pool) vipring_pool_fixed == 1
       ) > 85
     labels: {severity: warning, finding: PoolAlmostFull}
     annotations:
@@ -61,6 +63,7 @@ groups:
     expr: |-
       max by (job, namespace, pool) (
         100 * vipring_pool_addresses_in_use{pool!~""} / (vipring_pool_addresses >= 10)
+        unless on (instance, pool) vipring_pool_fixed == 1
       ) > 95
     labels: {severity: critical, finding: PoolAlmostFull}
     annotations:

@@ -232,6 +232,9 @@ CASES = {
     ),
     "a full pool": Case([Change(("c1",), {IN_USE: 100})], usage(100, 75, 85, 95)),
     "a pool of nine addresses is in use": Case([Change(("c1",), {IN_USE: 9, SIZE: 9})], quiet=POOL_ALERTS),
+    "a large pool of fixed addresses is in use": Case(
+        [Change(("c1",), {IN_USE: 100, FIXED: 1})], quiet=POOL_ALERTS
+    ),
     "Services wait for a pool of one address": Case(
         [Change(("c1",), {IN_USE: 1, SIZE: 1, WAITING: 2})],
         {

@@ -255,6 +255,10 @@ def test_a_pool_of_ten_addresses_or_more_is_almost_full_beyond_nine_tenths(capac
     assert found(leader(pools=(PoolStatus("default", capacity, used, used),))) == expected
 
 
+def test_a_pool_of_fixed_addresses_is_never_almost_full():
+    assert found(leader(pools=(PoolStatus("default", 16, 16, 16, fixed=True),))) == []
+
+
 def test_a_dual_stack_pool_is_almost_full_when_one_family_is():
     families = {"IPv4": FamilyUsage(16, 16), "IPv6": FamilyUsage(1000, 16)}
     pool = PoolStatus("default", 1016, 32, 16, families)
