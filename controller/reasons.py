@@ -49,8 +49,8 @@ def not_shared(
 def _unshared(other: str, keys: tuple[str, str], theirs: tuple[str, str], annotation: str) -> str:
     """Explain why a Service cannot share an address with the Service `other`.
 
-    `keys` and `theirs` are each side's `Terms.keys`. The message omits the sharing key of `other`, because anyone who
-    knows that key could put their own Service on the address.
+    `keys` and `theirs` are each side's `Terms.keys`. The message omits both sharing keys, because logs and /status
+    show it too, and anyone who knows a key could put their own Service on its address.
     """
     key, backend = keys
     their_key, their_backend = theirs
@@ -61,7 +61,7 @@ def _unshared(other: str, keys: tuple[str, str], theirs: tuple[str, str], annota
     if not their_key:
         return f"{other} has no annotation {annotation}"
     if key != their_key:
-        return f"the sharing keys differ, and its own is {in_quotes(key)}"
+        return "the sharing keys differ"
     if backend and their_backend:
         return "externalTrafficPolicy is Local, and the selectors differ; use Cluster for both, or separate addresses"
     return "externalTrafficPolicy is Local for one of them only"

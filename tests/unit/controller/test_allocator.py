@@ -113,7 +113,7 @@ def test_sharing_needs_the_same_keys_and_no_common_port() -> None:
         made.assign("d/c", vip, shared(80))
     for terms, why in (
         (HTTPS, "it has no annotation metallb.universe.tf/allow-shared-ip"),
-        (shared(1, "other"), 'the sharing keys differ, and its own is "other"'),
+        (shared(1, "other"), "the sharing keys differ"),
         (shared(1, "k", "app=x"), "externalTrafficPolicy is Local for one of them only"),
     ):
         with pytest.raises(AllocationError) as refused:

@@ -134,7 +134,7 @@ LOCAL = {"externalTrafficPolicy": "Local", "selector": {"app": "x"}}
     [
         ("k", LOCAL, {}, "externalTrafficPolicy is Local for one of them only"),
         ("k", LOCAL, LOCAL | {"selector": {"app": "y"}}, "the selectors differ"),
-        ("other", {}, {}, 'the sharing keys differ, and its own is "k"'),
+        ("other", {}, {}, "the sharing keys differ"),
         ("", {}, {}, "default/a has no annotation metallb.io/allow-shared-ip"),
         ("k", {"ports": ["TCP/25"]}, {}, "port TCP/25 is already in use"),
     ],
