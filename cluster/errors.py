@@ -2,6 +2,21 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
+
+
+class ApiFault(StrEnum):
+    """The kind of a failed request to the API server, by which the commands choose a remedy."""
+
+    NO_ANSWER = "noAnswer"
+    """Any failure but the three below, such as a timeout or an error of the server."""
+    CERTIFICATE = "certificate"
+    """The server's certificate does not verify."""
+    UNAUTHORIZED = "unauthorized"
+    """The server rejects the token, with the status 401."""
+    FORBIDDEN = "forbidden"
+    """The account lacks a right, so that the server answers with the status 403."""
+
 
 class ClusterError(Exception):
     """Base of every error raised by `cluster`. Its text is one line, fit for a log."""
@@ -26,6 +41,10 @@ class CredentialsError(ClusterError):
 
 class UnreachableError(ClusterError):
     """No HTTP answer came: refused, timed out, reset, TLS failure, name not found."""
+
+
+class CertificateError(UnreachableError):
+    """The server's certificate does not verify."""
 
 
 class BadResponseError(ClusterError):

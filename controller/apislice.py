@@ -140,5 +140,5 @@ class ApiSliceWriter:
                 self.repairs.changed()
                 log.info("apiServersWritten", servers=[server.address for server in servers_in(wanted)])
         except ClusterError as error:
-            self._trouble(Trouble(str(error), RETRY_S, error.status))
+            self._trouble(Trouble.of(error, RETRY_S))
             await anyio.sleep(max(RETRY_S, min(error.wait_s, ANSWER_S)))

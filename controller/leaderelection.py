@@ -183,7 +183,7 @@ class LeaderElection:
         except ClusterError as error:
             core.request_failed(error, time.monotonic())
             expected = core.unguarded or (isinstance(error, ApiError) and error.conflict)
-            self._on_trouble(Recovered() if expected else Trouble(str(error), 0.0, error.status))
+            self._on_trouble(Recovered() if expected else Trouble.of(error, 0.0))
         else:
             if isinstance(request, Claim) or core.standing_by:
                 self._on_trouble(Recovered())

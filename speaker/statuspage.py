@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Hashable, Iterator, Mapping
+from collections.abc import Callable, Collection, Hashable, Iterator, Mapping
 
 from msgspec.structs import replace
 
@@ -18,6 +18,7 @@ from speaker.decide.diagnosis import is_unserved
 from speaker.decide.protocols import ANYCAST
 from speaker.decide.spreading import planned_shares
 from speaker.readiness import sentence
+from speaker.ring.secret import SecretKeeper
 from speaker.state import SpeakerState
 from speaker.status import (
     BRIEF,
@@ -31,6 +32,7 @@ from speaker.status import (
     ResponderStatus,
     RingStatus,
     RouteStatus,
+    SecretStatus,
     ServiceDiagnosis,
     SpeakerStatus,
     SpreadStatus,
@@ -237,7 +239,16 @@ def ring_status(state: SpeakerState, *, brief: bool = False) -> RingStatus:
         round_trip_ms=diagnostics.round_trip_ms,
         gateway=str(state.gateway_path(state.last_iteration) or ""),
         takeovers_wait=state.ring.own.unrelayed or (),
+        secret=secret_status(state.ring.secret, state.wall) if state.ring.secret is not None else None,
     )
+
+
+def secret_status(keeper: SecretKeeper, wall: Callable[[float], str]) -> SecretStatus:
+    """The secret's part of /status. `wall` turns monotonic seconds into RFC 3339."""
+    if (overlap := keeper.rotation.overlap) is None:
+        return SecretStatus(keeper.fingerprint)
+    changed, former_until = overlap
+    return SecretStatus(keeper.fingerprint, wall(changed), wall(former_until))
 
 
 def config_status(state: SpeakerState) -> ConfigStatus:
@@ -259,7 +270,9 @@ def config_status(state: SpeakerState) -> ConfigStatus:
 def api_status(state: SpeakerState) -> ApiStatus:
     """The API server's part of /status."""
     error = next((f"{kind}: {text}" for kind, text in sorted(state.api.troubles.errors.items())), None)
-    return ApiStatus(connected=error is None and state.api.synced, error=error)
+    return ApiStatus(
+        connected=error is None and state.api.synced, error=error, error_code=state.api.troubles.fault
+    )
 
 
 def member_status(state: SpeakerState, view: MemberView) -> MemberStatus:

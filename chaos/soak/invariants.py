@@ -31,7 +31,12 @@ _EMPTY_AT_REST: Final = (
     *("refused_pods", "refused_ports", "unanswered_pods", "unanswered_ports", "to_reset"),
 )
 _CAUSED_BY_THE_SOAK: Final = frozenset(
-    {("SpeakerRestarting", "warning"), ("PacketLoss", "note"), ("AddressLost", "note")}
+    {
+        ("SpeakerRestarting", "warning"),
+        ("PacketLoss", "note"),
+        ("AddressLost", "note"),
+        ("SecretRotation", "note"),
+    }
 )
 """These findings outlast their fault by minutes."""
 _ASKED_FORMER: Final = 40

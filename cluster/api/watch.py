@@ -15,7 +15,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from http import HTTPStatus
 from types import MappingProxyType
@@ -42,7 +42,7 @@ from cluster.api.wire import (
     one_line,
     read_or_skip,
 )
-from cluster.errors import ApiError, BadResponseError, ClusterError
+from cluster.errors import ApiError, ApiFault, BadResponseError, CertificateError, ClusterError
 from cluster.objects import Identity
 
 T = TypeVar("T", bound=Watchable)
@@ -123,6 +123,21 @@ class Trouble:
     retry_s: float
     status: int = 0
     """The HTTP status of the refused request; 0 for every other trouble."""
+    bad_certificate: bool = False
+
+    @classmethod
+    def of(cls, error: ClusterError, retry_s: float) -> Trouble:
+        """Describe a request that raised `error`."""
+        return cls(str(error), retry_s, error.status, isinstance(error, CertificateError))
+
+    @property
+    def fault(self) -> ApiFault:
+        """The kind of the failure."""
+        if self.status == HTTPStatus.UNAUTHORIZED:
+            return ApiFault.UNAUTHORIZED
+        if self.status == HTTPStatus.FORBIDDEN:
+            return ApiFault.FORBIDDEN
+        return ApiFault.CERTIFICATE if self.bad_certificate else ApiFault.NO_ANSWER
 
 
 @dataclass(frozen=True, slots=True)
@@ -419,7 +434,7 @@ class ListWatch(Generic[T]):
         if expired:
             self._relist(str(error), now)
         else:
-            self._retry(str(error), now, retry_after_s, error.status)
+            self._retry(str(error), now, retry_after_s, error)
 
     def _be_patient(self, now: float) -> None:
         """Set the deadline for the watch's next event, after it has opened or delivered one."""
@@ -604,12 +619,15 @@ class ListWatch(Generic[T]):
         else:
             self._list_soon(now)
 
-    def _retry(self, error: str, now: float, retry_after_s: float = 0.0, status: int = 0) -> None:
+    def _retry(
+        self, error: str, now: float, retry_after_s: float = 0.0, raised: ClusterError | None = None
+    ) -> None:
         amid_list = self._state is _State.LISTING and self._asked_for > 0
         delay = (self._page_backoff if amid_list else self._backoff).next_delay(retry_after_s)
         self._last_error = one_line(error)
         self._not_before = now + min(retry_after_s, MAX_RETRY_AFTER_S)
-        self._outputs.append(Trouble(self._last_error, delay, status))
+        trouble = Trouble.of(raised or ClusterError(), delay)
+        self._outputs.append(replace(trouble, error=self._last_error))
         self._pause(delay, now)
 
     def _pause(self, delay_s: float, now: float) -> None:

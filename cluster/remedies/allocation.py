@@ -43,7 +43,7 @@ class Allocation(Remedy):
     UNKNOWN_POOL = (
         "unknownPool",
         "unknown pool",
-        "Set the annotation {domain}/address-pool of {service} to an existing pool, or create the pool that it names "
+        "Correct the pool's name in the annotation {domain}/address-pool of {service}, or create that pool "
         "in namespace {namespace}. A pool in another namespace is ignored.",
     )
     NOT_IN_POOL = (

@@ -13,8 +13,16 @@ class Announcement(Remedy):
         "no valid L2Advertisement or BGPAdvertisement selects its pool",
         "Create an L2Advertisement in namespace {namespace} with {pool_name} in spec.ipAddressPools, "
         "or add the pool to that field of an existing one. "
-        "If you use BGP, do the same with a BGPAdvertisement. An advertisement in "
-        "another namespace is ignored.",
+        "If one misspells the pool's name, correct that. "
+        "If you use BGP, do the same with a BGPAdvertisement. An advertisement in another namespace is ignored.",
+    )
+    NO_ADVERTISEMENT_WITH_PEER = (
+        "noAdvertisementWithPeer",
+        "no valid L2Advertisement or BGPAdvertisement selects its pool",
+        "There is a BGPPeer, so create a BGPAdvertisement in namespace {namespace} with {pool_name} in "
+        "spec.ipAddressPools, or add the pool to that field of an existing one. "
+        "If one misspells the pool's name, correct that. If the pool is in the nodes' subnet, "
+        "use an L2Advertisement instead. An advertisement in another namespace is ignored.",
     )
     SERVICE_NOT_SELECTED = (
         "serviceNotSelected",

@@ -147,7 +147,7 @@ class SliceWatch:
                 self._own.outdate(key)
             self._failed = True
             retry_s = self._backoff.next_delay(error.wait_s)
-            self._on_trouble(Trouble(str(error), retry_s, error.status))
+            self._on_trouble(Trouble.of(error, retry_s))
             return retry_s
         if self._failed and part.names:
             self._failed = False

@@ -13,6 +13,7 @@ from gossip.fastlane.watch import WireAnswer
 from gossip.member import MemberView
 from gossip.meta import Meta
 from speaker.ring.ownmetadata import Prefixes, YieldCause
+from speaker.ring.secret import SecretKeeper
 from speaker.ring.table import MemberTable
 from speaker.ring.unreachable import Reachability
 
@@ -72,6 +73,7 @@ class SpeakerRing(ABC):
         self.reach: Final = Reachability(port)
         self.encrypted = False
         """Whether the ring encrypts all outgoing traffic, and rejects incoming plain text."""
+        self.secret: SecretKeeper | None = None
         self.selector = ""
         """The labels and namespace that must select this speaker's Pod. Empty outside a Pod, or without a ring."""
         self.api_synced = False

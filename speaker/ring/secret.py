@@ -13,7 +13,7 @@ import structlog
 from gossip.rotation import Rotation
 from gossip.shell import Ring
 from gossip.wire.keyring import ForeignKey, derive_key, hashed_key
-from speaker.options import MAX_SECRET_BYTES, RingOptions, secret_file
+from speaker.options import MAX_SECRET_BYTES, RingOptions, fingerprint, secret_file
 
 log = structlog.get_logger()
 
@@ -36,6 +36,8 @@ class SecretKeeper:
         # `key_overlap_s`. So read the file several times within that period.
         self._poll_s = min(poll_s, options.key_overlap_s / 8)
         self._complaint: str | None = None
+        self.fingerprint = fingerprint(secret)
+        """The fingerprint of the newest secret that was read."""
         self.rotation = Rotation(self._keys(secret), overlap_s=options.key_overlap_s, now=time.monotonic())
 
     def _keys(self, secret: bytes) -> list[bytes]:
@@ -73,6 +75,7 @@ class SecretKeeper:
             self._complain(f"has {len(secret)} bytes; 1 to {MAX_SECRET_BYTES} are allowed")
             return changed
         self._complaint = None
+        self.fingerprint = fingerprint(secret)
         rotated = self.rotation.record_secret(self._keys(secret), now)
         return rotated or changed
 

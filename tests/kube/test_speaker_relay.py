@@ -99,6 +99,11 @@ async def explain(lab, *options):
     return (await anyio.run_process(command, env={**os.environ, "COLUMNS": "200"})).stdout.decode()
 
 
+async def wait_drained(lab, node, seconds):
+    command = [sys.executable, "-m", "vipring", "status", f"--kubeconfig={lab.kubeconfig}"]
+    return await anyio.run_process([*command, f"--wait-drained={node}", f"--timeout={seconds}"], check=False)
+
+
 async def only_one_process_keeps_net_admin(lab):
     held = {name: int(each["CapPrm"], 16) for name, each in (await speaker_processes(lab, "n1")).items()}
     assert held == {
@@ -124,9 +129,12 @@ async def maintenance_reports_its_connections(lab, owner, address):
             await lab.api.patch(f"/api/v1/nodes/{owner}", label, msgspec.Raw)
             assert "still carries 1 open TCP connection" in await wait_for_event("connectionsOpen")
             assert "still carries: 1" in await explain(lab, "--node", owner)
+            waited = await wait_drained(lab, owner, 0)
+            assert (waited.returncode, b"still carries 1 open connection" in waited.stderr) == (1, True)
             assert not await events(lab, "connectionsEnded")
         finally:
             client.terminate()
+    assert (await wait_drained(lab, owner, SOON_S)).returncode == 0
     await wait_for_event("connectionsEnded")
 
 

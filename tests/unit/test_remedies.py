@@ -232,7 +232,8 @@ NO_NETWORK = Node(ObjectMeta(name="n3"), status=NodeStatus([NodeCondition("Netwo
 PEER6 = peer(name="six", base="myASN: 64512, peerASN: 64500, peerAddress: '2001:2::1'")
 UNANNOUNCED = [
     ([], {}, Announcement.NO_ADVERTISEMENT, "in namespace lb with lan in spec.ipAddressPools"),
-    ([l2("ipAddressPools: [lna]")], {}, Announcement.NO_ADVERTISEMENT, "add the pool to that field"),
+    ([l2("ipAddressPools: [lna]")], {}, Announcement.NO_ADVERTISEMENT, "misspells the pool's name, correct"),
+    ([peer()], {}, Announcement.NO_ADVERTISEMENT_WITH_PEER, "so create a BGPAdvertisement in namespace lb"),
     (
         [l2("serviceSelectors: [{matchLabels: {a: b}}]")],
         {},

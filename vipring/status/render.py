@@ -169,6 +169,7 @@ def _size(count: int) -> str:
 
 def _speaker(row: SpeakerRow, now: datetime) -> Iterable[str]:
     count = str(row.addresses) if row.since else ""
+    carried = counted(row.connections, "open connection") if row.connections is not None else ""
     return (
         row.node,
         row.ring,
@@ -176,7 +177,7 @@ def _speaker(row: SpeakerRow, now: datetime) -> Iterable[str]:
         row.relay,
         row.version,
         tables.age(row.since, now),
-        _because(row.state, row.reason),
+        _because(row.state, row.reason or carried),
     )
 
 

@@ -48,13 +48,14 @@ def check_boot_waits(snapshot: Snapshot) -> Iterator[Finding]:
 def check_lost_rules(snapshot: Snapshot) -> Iterator[Finding]:
     """Report nodes that have lost kube-proxy's rules.
 
-    This is an error even after their addresses have moved, because their Pods reach no Service.
+    This is an error only while they keep addresses. It stays a warning afterwards, because their Pods reach no Service.
     """
     waits = {node: status.wait for node, status in snapshot.heard().items() if status.wait is not None}
     if nodes := [node for node, wait in waits.items() if wait.reason == KUBE_PROXY_LOST]:
+        keeps_addresses = any(waits[node].keeps_addresses for node in nodes)
         effect = (
             "no other node can take over its addresses"
-            if any(waits[node].keeps_addresses for node in nodes)
+            if keeps_addresses
             else "other nodes take over its addresses if they can"
         )
         yield of_nodes(
@@ -64,6 +65,7 @@ def check_lost_rules(snapshot: Snapshot) -> Iterator[Finding]:
             f"so the node forwards to no Service; {effect}",
             f"restart kube-proxy there: `{_RESTART.format(nodes[0])}`; "
             "keep the firewall from running `nft flush ruleset`",
+            severity="error" if keeps_addresses else None,
         )
 
 

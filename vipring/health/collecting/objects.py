@@ -9,14 +9,14 @@ import hashlib
 import math
 from collections.abc import Collection, Iterable, Sequence
 
-from cluster.annotations import POOL_ANNOTATIONS, bad_values, first_annotation
+from cluster.annotations import MAINTENANCE_LABEL, POOL_ANNOTATIONS, bad_values, first_annotation
 from cluster.limits import MAX_EXTERNAL_IPS
 from cluster.services.datagrams import single_datagram_ports
 from cluster.services.inventory import gateway_of
 from cluster.services.nearmisses import near_misses
 from cluster.services.sharing import sharing_key
 from cluster.startfaults import CREATING
-from speaker.ring.compatibility import speaker_of
+from speaker.ring.compatibility import program_of, speaker_of
 from vipring.health.snapshot import (
     DaemonSetFacts,
     DeploymentFacts,
@@ -61,6 +61,7 @@ def pod_facts(pod: RunningPod, *, speaker: bool, failed_mount: str = "") -> PodF
         scheduled=bool(pod.spec.node_name),
         failed_mount=failed_mount,
         secret=pod.spec.secret if speaker and why == CREATING else "",
+        heeds_cordon=speaker and (program := program_of(pod)) is not None and program.heeds_cordon,
         lb_class=(container.flags.get("lb-class") or "") if container is not None else None,
     )
 
@@ -86,6 +87,7 @@ def node_facts(node: PlacedNode, daemon_sets: Sequence[Workload] = ()) -> NodeFa
         unselected=bool(daemon_sets) and not placements,
         near_misses=tuple(near_misses("Node", node.metadata)),
         control_plane=not TOLERATED.isdisjoint(node.metadata.labels),
+        maintenance=node.metadata.labels.get(MAINTENANCE_LABEL, "false") != "false",
     )
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
+from cluster.annotations import MAINTENANCE_LABEL
 from cluster.remedies.advice import Advice
 from cluster.remedies.pods import Start
 from cluster.startfaults import CREATING, UNSCHEDULABLE, StartFault, of_pod
@@ -92,6 +93,19 @@ def _has_crashed(namespace: str, pod: PodFacts) -> bool:
 def unready_remedy(code: str, namespace: str, pod: PodFacts | None) -> str:
     """Return the remedy for a speaker that is not ready for the reason `code`, which is an `Unready` value."""
     return _UNREADY.get(code) or restart_remedy(namespace, pod)
+
+
+def on_purpose(snapshot: Snapshot, nodes: Sequence[str]) -> str:
+    """Return the advice for down nodes that are all cordoned, with a space after it, or else "".
+
+    A cordon may be months old, so it does not prove that the node was switched off on purpose.
+    """
+    if not {node.name for node in snapshot.nodes if node.cordoned}.issuperset(nodes):
+        return ""
+    return (
+        "It is cordoned. If it is off on purpose, nothing needs repair, and "
+        f"`kubectl label node {nodes[0]} {MAINTENANCE_LABEL}=true` says so to vipring. Otherwise: "
+    )
 
 
 def retirement(snapshot: Snapshot, nodes: Sequence[str]) -> str:

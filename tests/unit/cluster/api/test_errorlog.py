@@ -2,6 +2,7 @@
 
 from cluster.api.errorlog import AGAIN_S, ApiTroubles, Line
 from cluster.api.watch import ObjectSkipped, Recovered, Trouble
+from cluster.errors import ApiError, CertificateError, UnreachableError
 
 
 def test_an_outage_that_changes_its_kind_is_logged_again_but_not_often() -> None:
@@ -38,3 +39,19 @@ def test_a_skipped_object_is_always_logged_and_is_no_outage() -> None:
         line = troubles.note("pods", ObjectSkipped("unreadable"), 1.0)
         assert line == Line("warning", "objectSkipped", {"kind": "pods", "error": "unreadable"})
     assert not troubles.errors
+
+
+def test_the_kind_of_the_first_error_is_known() -> None:
+    troubles = ApiTroubles()
+    errors = {
+        "a": (ApiError(401, "Unauthorized", ""), "unauthorized"),
+        "b": (ApiError(403, "Forbidden", ""), "forbidden"),
+        "c": (CertificateError("expired"), "certificate"),
+        "d": (UnreachableError("refused"), "noAnswer"),
+    }
+    for kind, (error, _) in reversed(errors.items()):
+        troubles.note(kind, Trouble.of(error, 1.0), 0.0)
+    for kind, (_, fault) in errors.items():
+        assert troubles.fault == fault
+        troubles.note(kind, Recovered(), 1.0)
+    assert troubles.fault == ""

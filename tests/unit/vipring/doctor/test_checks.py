@@ -11,7 +11,7 @@ from cluster.objects import EndpointSlice, Pod
 from tests.clusters import snapshot
 from tests.edits import edited
 from tests.recorded import recorded
-from tests.unit.vipring.health.snapshots import diagnosis, findings
+from tests.unit.vipring.health.snapshots import diagnosis, findings, leader_says
 from vipring import manifests
 from vipring.health.checks.environment import BALANCERS
 from vipring.health.collecting import facts
@@ -289,7 +289,9 @@ def test_a_cordoned_owner_gets_a_note_until_its_cordon_counts():
     assert "--cordon-is-maintenance" in found.remedy
     assert findings(cordoned(owner)) == []
     rows = tuple(row for row in CLUSTER.table.addresses if row.owner != owner)
-    assert ids(replace(cordoned(owner), table=replace(CLUSTER.table, addresses=rows))) == []
+    without = replace(cordoned(owner), table=replace(CLUSTER.table, addresses=rows))
+    assert ids(leader_says(without, services=len(rows))) == []
     heeded = with_status(cordoned(owner), owner, maintenance=True, cordoned=True)
     (found,) = findings(replace(heeded, inspection=Inspection()))
-    assert (found.id, found.remedy) == ("Maintenance", f"afterwards, run `kubectl uncordon {owner}`")
+    assert found.id == "Maintenance"
+    assert found.remedy.endswith(f"When the work is done, run `kubectl uncordon {owner}`.")

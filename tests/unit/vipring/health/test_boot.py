@@ -42,7 +42,7 @@ def test_the_wait_is_named_from_its_code(wait, words):
 
 @recorded
 @pytest.mark.parametrize(("keeps", "words"), [(False, "other nodes take over"), (True, "no other node can")])
-def test_lost_rules_are_one_error_with_the_remedy(keeps, words):
+def test_lost_rules_are_one_finding_with_the_remedy(keeps, words):
     made = Cluster(3, 2).snapshot()
     first, *others = made.speakers
     status = replace(
@@ -52,6 +52,10 @@ def test_lost_rules_are_one_error_with_the_remedy(keeps, words):
         api=ApiStatus(connected=False, error="its ClusterIP is gone too"),
     )
     (found,) = findings(replace(made, speakers=(replace(first, status=status), *others)))
-    assert (found.id, found.severity, found.node) == ("KubeProxyRulesLost", "error", first.node)
+    assert (found.id, found.severity, found.node) == (
+        "KubeProxyRulesLost",
+        "error" if keeps else "warning",
+        first.node,
+    )
     assert words in found.cause
     assert f"k8s-app=kube-proxy --field-selector spec.nodeName={first.node}" in found.remedy

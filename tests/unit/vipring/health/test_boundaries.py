@@ -162,7 +162,7 @@ def test_a_missing_ring_is_only_a_note_if_all_addresses_use_bgp():
 def test_a_clock_is_blamed_beyond_two_minutes(skew_s, blamed):
     known = shop(status("n3", api=ApiStatus(False, "certificate has expired"), now=ago(skew_s)))
     (only,) = findings(known)
-    assert (only.id, only.remedy.startswith("correct the clock of n3")) == ("ApiServerUnreachable", blamed)
+    assert (only.id, only.remedy.startswith("Correct the clock of n3")) == ("ApiServerUnreachable", blamed)
 
 
 # The speakers' DaemonSet

@@ -65,7 +65,7 @@ def test_a_wrong_clock_is_named_beside_an_error_of_the_api_server(code, now, sho
     known = says(snapshot(), "n2", api=api, now=now, since=now, ready=not code, not_ready_code=code)
     (found,) = findings(known)
     assert found.id == ("StartedWithoutApi" if code else "ApiServerUnreachable")
-    assert found.remedy.startswith("correct the clock of n2") == (shown is not None)
+    assert found.remedy.startswith("Correct the clock of n2") == (shown is not None)
     assert shown is None or (shown in found.cause and "2026-11-22" in found.cause)
 
 
