@@ -38,7 +38,7 @@ def _small_manual(tmp_path, monkeypatch):
         ("pool", "vipring help guide/first-service.md#1-create-an-address-pool\n"),
         ("secret", "vipring help guide/routine-tasks.md#rotate-the-memberlist-secret\n"),
         ("uninstall", "helm uninstall"),
-        ("drain", "speaker.cordonIsMaintenance=true"),
+        ("drain", "cordonIsMaintenance: true"),
     ],
 )
 def test_an_operators_word_leads_to_its_section(word, shown, case):

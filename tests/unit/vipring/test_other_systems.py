@@ -43,6 +43,7 @@ COMMANDS = {
 REFUSED = {
     "demo": "`vipring simulate`",
     "lab": "`vipring simulate`",
+    "chaos": "`vipring simulate`",
     "speaker": "install.md",
     "controller": "install.md",
     "reporter": "install.md",
