@@ -33,7 +33,7 @@ _BESIDE_CLASS: Final = (
     "so the address drops out for a moment"
 )
 _RIVAL_REMEDIES: Final = {
-    SERVICE_LB: "start k3s with --disable=servicelb",
+    SERVICE_LB: "start k3s with --disable=servicelb, or RKE2 without --enable-servicelb",
     CILIUM: (
         "delete all of Cilium's pools, or give vipring and its Services a loadBalancerClass; "
         "see docs/reference/ebpf.md"
