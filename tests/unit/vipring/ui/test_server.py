@@ -67,7 +67,7 @@ async def test_other_hosts_are_refused_and_start_no_poll(http, board, host, path
 
 
 @pytest.mark.parametrize("path", ["", "/", "/main.js", "/news", "/details?node=n1", f"/{CONTENTS}trouble.md"])
-@pytest.mark.parametrize("guess", ["", "/", f"/{Access().key}", "/%C3%BC%FF"])
+@pytest.mark.parametrize("guess", ["", "/", pytest.param(f"/{Access().key}", id="other key"), "/%C3%BC%FF"])
 async def test_nothing_is_served_without_the_key_of_this_run(http, board, access, guess, path):
     answer = await http.get(ORIGIN + guess + path)
     assert answer.status_code == 403
