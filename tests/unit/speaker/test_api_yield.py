@@ -54,7 +54,7 @@ class Server:
         for name, said in self.others.items():
             self.decider.set_member(name, said and lost_by(said), "memberUpdated")
         settle(self.decider)
-        self.keeper.record_check(ApiServerStatus("https://198.18.0.1:6443", state))
+        self.keeper.record_check(state and ApiServerStatus("https://198.18.0.1:6443", state))
         for _ in range(round(seconds / STEP_S) + 1):
             self.keeper.update(self.now, tick=True)
             self.decider.set_member("n1", lost_by(self.ring.advertised_meta), "joined")
@@ -108,9 +108,46 @@ def test_it_takes_the_address_back_at_once_if_that_would_have_no_owner():
     assert server.run_and_read_owner("notReady", 0, n2=None, n3=YIELDING) == "n1"
 
 
-def test_a_server_that_cannot_be_checked_or_fails_single_checks_keeps_the_address():
+@pytest.mark.parametrize("first_result", ["unchecked", None])
+def test_a_starting_speaker_leaves_the_address_to_a_ready_server_unless_its_own_is_ready(first_result):
     server = Server()
-    assert server.run_and_read_owner("unchecked", 100) == "n1"
+    assert server.run_and_read_owner(first_result, 0) == "n1"
+    assert server.ring.advertised_meta.api_unchecked, "no other unchecked server may yield to this one"
+    assert server.run_and_read_owner(first_result, CONFIRM_S) == "n2"
+    assert server.run_and_read_owner("unchecked", 100) == "n2"
+    assert server.run_and_read_owner("ready", HOLD_S) == "n1"
+
+
+def test_a_start_beside_a_ready_server_or_none_yields_nothing():
+    server = Server()
+    assert server.run_and_read_owner(None, 1) == "n1"
+    assert server.run_and_read_owner("ready", 100) == "n1"
+    assert server.lines == []
+    worker = Server({"n2": "198.18.0.2"})
+    worker.run_and_read_owner(None, 100)
+    assert not worker.ring.advertised_meta.api_unchecked
+    assert worker.lines == []
+
+
+def test_an_owner_that_can_no_longer_be_checked_yields_to_a_ready_server():
+    server = Server()
+    assert server.run_and_read_owner("ready", 10) == "n1"
+    assert server.run_and_read_owner("unchecked", UNCHECKED_AFTER_S) == "n1"
+    assert server.run_and_read_owner("unchecked", CONFIRM_S) == "n2"
+
+
+def test_it_keeps_the_address_if_all_checks_are_refused_and_allowed_one_after_the_other():
+    server = Server()
+    assert server.run_and_read_owner("ready", 10) == "n1"
+    assert server.run_and_read_owner("unchecked", UNCHECKED_AFTER_S + 1) == "n1"
+    assert server.run_and_read_owner("unchecked", 100, n2=UNCHECKED, n3=UNCHECKED) == "n1"
+    assert server.run_and_read_owner("unchecked", 1, n2=RUNNING) == "n1"
+    assert server.run_and_read_owner("ready", 100) == "n1"
+    assert "apiYieldStarted" not in [line.event for line in server.lines]
+
+
+def test_a_server_that_fails_single_checks_keeps_the_address():
+    server = Server()
     for _ in range(10):
         assert server.run_and_read_owner("notReady", 1) == "n1"
         assert server.run_and_read_owner("ready", 1) == "n1"
