@@ -12,7 +12,7 @@ import structlog
 from cluster.api.backoff import Backoff
 from cluster.api.client import ApiClient
 from cluster.api.reflector import Reflector
-from cluster.config.resources.lastvalid import KEY, MAX_BYTES, NAME, NOTHING, LastValid, encoded, text_in
+from cluster.config.resources.lastvalid import MAX_BYTES, NAME, NOTHING, LastValid, class_suffix, entries
 from cluster.errors import ClusterError
 from cluster.objects import ConfigMap
 from cluster.statusobjects import Repairs
@@ -29,7 +29,10 @@ class LastValidWriter:
     It sends no API request until `want` has given it a snapshot of the pools.
     """
 
-    def __init__(self, client: ApiClient, namespace: str, lease: LeaderElection, rng: random.Random) -> None:
+    def __init__(
+        self, client: ApiClient, namespace: str, lb_class: str, lease: LeaderElection, rng: random.Random
+    ) -> None:
+        self._lb_class = lb_class
         self._client = client
         self._lease = lease
         self._path = f"/api/v1/namespaces/{namespace}/configmaps"
@@ -39,8 +42,8 @@ class LastValidWriter:
         )
         self._backoff = Backoff(rng)
         self._snapshot: LastValid | None = None
-        self._wanted = ""
-        self._written = ""
+        self._wanted: dict[str, str] = {}
+        self._written: dict[str, str] = {}
         self._error = ""
         self._live = False
         """Whether all pools and advertisements are valid, so that every controller wants the same snapshot."""
@@ -61,13 +64,13 @@ class LastValidWriter:
         if valid is None:
             return
         self.repairs.changed()
-        text = encoded(valid)
-        if (size := len(text.encode())) > MAX_BYTES:
+        data = entries(valid, self._lb_class)
+        if (size := sum(len(text.encode()) for text in data.values())) > MAX_BYTES:
             log.warning("lastValidNotStored", error=f"{size} bytes, and at most {MAX_BYTES} fit a ConfigMap")
             # The snapshot is too large. Store an empty one, so that no process starts from outdated pools.
-            text = encoded(NOTHING)
-        if text != self._wanted:
-            self._wanted = text
+            data = entries(NOTHING, self._lb_class)
+        if data != self._wanted:
+            self._wanted = data
             self._news.set()
 
     async def run(self) -> Never:
@@ -111,23 +114,26 @@ class LastValidWriter:
         While a pool or an advertisement is invalid, a changed snapshot is left alone, because another controller may
         have stored a newer version.
         """
-        present = text_in(self._present.store.get(self._key))
-        return self._present.synced and present != self._wanted and (self._live or not present)
+        data = self._present.store.get(self._key, ConfigMap()).data or {}
+        present = {key: data.get(key) for key in self._wanted}
+        return self._present.synced and present != self._wanted and (self._live or not all(present.values()))
 
     async def _write(self) -> float:
         """Write the ConfigMap, and return the seconds until the next check.
 
-        It uses server-side apply, with which a Role can restrict even `create` to one object name.
+        It uses server-side apply, with which a Role can restrict even `create` to one object name. Each class
+        has a field manager of its own, because an apply removes the keys that the same manager applied before.
         """
-        text = self._wanted
+        data = self._wanted
+        manager = f"vipring{class_suffix(self._lb_class)}"
         # The ConfigMap has no labels and no owners, so that GitOps tools do not prune it.
-        body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": NAME}, "data": {KEY: text}}
+        body = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": NAME}, "data": data}
         try:
             with self._lease.guard(f"ConfigMap {self._key}"):
                 await self._client.patch(
-                    f"{self._path}/{NAME}", body, msgspec.Raw, _APPLY, fieldManager="vipring", force="true"
+                    f"{self._path}/{NAME}", body, msgspec.Raw, _APPLY, fieldManager=manager, force="true"
                 )
-                self._written = text
+                self._written = data
                 self._error = ""
                 self._repair_due = False
                 self._backoff.reset()

@@ -110,6 +110,7 @@ class Applications:
         }
         absent = (
             "config",
+            "vipring-last-valid",
             "kube-proxy",
             "kube-proxy-config",
             "bgppeers.metallb.io",

@@ -132,7 +132,7 @@ class World:
             self.feed(self._sources)
             self.controller.apply(self._sources.update_reading().found)
             if (snapshot := self._sources.fallback.snapshot) is not None:
-                self.copy = ConfigMap(data={lastvalid.KEY: lastvalid.encoded(snapshot)})
+                self.copy = ConfigMap(data=lastvalid.entries(snapshot, ""))
         if not self.speaker_is_cut_off:
             self.speaker.read(self)
 

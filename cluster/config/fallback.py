@@ -5,10 +5,11 @@ That is what it applied last, and the copy that the controller stores (docs/deci
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Iterable, Iterator
 
 from cluster.address import Address
-from cluster.config.held import former_pools, from_records, with_held
+from cluster.config.held import former_pools, from_records
 from cluster.config.model import Config, Pool
 from cluster.config.resources import lastvalid
 from cluster.config.resources.lastvalid import LastValid
@@ -26,12 +27,13 @@ class Fallback:
     controller must not, because it would read back its own earlier writes.
     """
 
-    def __init__(self, *, follows_copy: bool) -> None:
+    def __init__(self, lb_class: str, *, follows_copy: bool) -> None:
+        self._lb_class = lb_class
         self.stored = lastvalid.NOTHING
         self.stored_error = ""
         """The error from decoding the stored copy, or empty."""
         self.former: dict[Address, Pool] = {}
-        """The former pool of each address in use that has lost its pool, or a kind of advertisement."""
+        """For each address in use that has lost its pool or an advertisement, a pool that announces it as before."""
         self.holding = False
         """Whether the active configuration has an invalid pool or advertisement."""
         self._follows_copy = follows_copy
@@ -58,7 +60,7 @@ class Fallback:
         self.stored_error = ""
         try:
             if config_map is not None:
-                self.stored = lastvalid.decoded(lastvalid.text_in(config_map))
+                self.stored = lastvalid.stored_in(config_map, self._lb_class)
         except ConfigError as error:
             self.stored_error = str(error)
         if not self._informed:
@@ -66,11 +68,11 @@ class Fallback:
             self._versions = None
             self._config = None
 
-    def last_versions(self, live: Resources) -> Resources:
-        """Return the last valid versions of those pools and L2Advertisements that still exist."""
+    def last_versions(self) -> Resources:
+        """Return the pools and L2Advertisements that were in force last, including those that have been deleted."""
         if self._versions is None or (self._follows_copy and self.stored.pools):
-            return lastvalid.surviving(self.stored, live)
-        return lastvalid.surviving(self._versions, live)
+            return lastvalid.in_place_of({}, self.stored)
+        return lastvalid.in_place_of({}, self._versions)
 
     def apply(self, verdict: Verdict, live: Resources, in_use: InUse) -> Config:
         """Remember a verdict as the active one, and return its configuration with the addresses that are held."""
@@ -93,7 +95,7 @@ class Fallback:
         self._config = config
         self._versions = lastvalid.last_valid_of(verdict.in_force, config)
         self._informed |= not self.holding
-        return with_held(config, self.former) if self.holding else config
+        return dataclasses.replace(config, held=self.former) if self.holding else config
 
     def end_grace(self) -> None:
         """Forget the lost advertisements. An address without a pool is remembered until its Service loses it."""

@@ -1,4 +1,4 @@
-"""Remembers how addresses in use were announced before they lost their pool or a kind of advertisement. Pure.
+"""Remembers how addresses in use were announced before they lost their pool or an advertisement. Pure.
 
 While a pool or an advertisement is invalid, it may be the successor of a deleted one, so these addresses stay
 announced as before. The controller stores the records, so that a speaker that starts elects the same owners.
@@ -60,41 +60,42 @@ def former_pools(
     in_use: Iterable[tuple[Address, str]],
     earlier: Callable[[Address, str], Iterable[Pool | None]],
 ) -> dict[Address, Pool]:
-    """Return the former pool of each address in use that `config` has no pool for, or announces by fewer protocols.
+    """Return the pool by which to go on announcing each address in use that has lost its pool or an advertisement.
 
     `in_use` pairs each address with the name of the pool that it came from. `earlier` yields the pools that may have
-    announced it, most trusted first.
+    announced it, most trusted first. The result includes the present advertisements, so that passing it as an earlier
+    pool next time reveals their loss too.
     """
     former = {}
+    merged: dict[tuple[int, str], Pool | None] = {}
     for address, name in in_use:
         present = config.pool_of(address) if config.allows(address) else None
-        for pool in filter(None, earlier(address, name)):
-            if present is None or not pool.protocols <= present.protocols:
+        for old in filter(None, earlier(address, name)):
+            if present is not None and (id(old), present.name) not in merged:
+                merged[id(old), present.name] = _with_lost_advertisements(present, old)
+            pool = old if present is None else merged[id(old), present.name]
+            if pool is not None:
                 former[address] = pool
                 break
     return former
 
 
-def with_held(config: Config, former: Mapping[Address, Pool]) -> Config:
-    """Return the configuration with `held` set, so that speakers go on announcing the addresses in `former`."""
-    held = {}
-    merged: dict[tuple[int, str], Pool] = {}
-    for address, old in former.items():
-        new = config.pool_of(address)
-        if new is None or new.bars(address):
-            held[address] = old
-            continue
-        if (id(old), new.name) not in merged:
-            merged[id(old), new.name] = with_lost_advertisements(new, old)
-        held[address] = merged[id(old), new.name]
-    return dataclasses.replace(config, held=held)
+def _with_lost_advertisements(new: Pool, old: Pool) -> Pool | None:
+    """Return the pool `new` plus the advertisements that only `old` has, or None if there are none.
+
+    An advertisement that was only edited, or only renamed, is not lost.
+    """
+    present = set(new.advertisements)
+    names = set(map(_identity, new.advertisements))
+    lost = [found for found in old.advertisements if found not in present and _identity(found) not in names]
+    return with_advertisements(new, lost) if lost else None
 
 
-def with_lost_advertisements(new: Pool, old: Pool) -> Pool:
-    """Return the pool `new`, plus the advertisements of `old` for each protocol that `new` lacks."""
-    lost = (
-        advertisement for advertisement in old.advertisements if advertisement.protocol not in new.protocols
-    )
-    return dataclasses.replace(
-        new, advertisements=(*new.advertisements, *lost), protocol="", bgp_advertisements=()
-    )
+def with_advertisements(pool: Pool, added: Iterable[Advertisement]) -> Pool:
+    """Return the pool with further advertisements, in the order that they would have if their resources existed."""
+    advertisements = tuple(sorted((*pool.advertisements, *added), key=_identity))
+    return dataclasses.replace(pool, advertisements=advertisements, protocol="", bgp_advertisements=())
+
+
+def _identity(advertisement: Advertisement) -> tuple[bool, str]:
+    return isinstance(advertisement, BgpAdvertisement), advertisement.name

@@ -50,6 +50,8 @@ class Layer2Advertisement:
     service_selectors: tuple[Selector, ...] = ()
     interfaces: frozenset[str] = frozenset()
     preferences: tuple[Preference, ...] = ()
+    name: str = field(default="", repr=False, compare=False)
+    """The name of the resource, which tells an edit from a deletion. It is empty in a ConfigMap."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +74,8 @@ class BgpAdvertisement:
     node_selectors: tuple[Selector, ...] = ()
     service_selectors: tuple[Selector, ...] = ()
     as_path_prepend: int = 0
+    name: str = field(default="", repr=False, compare=False)
+    """The name of the resource, which tells an edit from a deletion. It is empty in a ConfigMap."""
 
     @property
     def preference(self) -> tuple[int, int]:

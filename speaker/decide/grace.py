@@ -15,7 +15,7 @@ from typing_extensions import override
 
 from cluster.address import Address, Network
 from cluster.annotations import FROM_POOL, reserved_addresses
-from cluster.config.held import with_lost_advertisements
+from cluster.config.held import with_advertisements
 from cluster.config.model import Advertisement, Config, Pool
 from cluster.config.orphans import GRACE_S, orphans
 from cluster.config.resources.advertisements import Attached
@@ -125,7 +125,8 @@ class ConfigGrace:
                 continue
             if now < (end := self._until.get(address, now + GRACE_S)):
                 if (id(old), new.name) not in merged:
-                    merged[id(old), new.name] = with_lost_advertisements(new, old)
+                    lost = (found for found in old.advertisements if found.protocol not in new.protocols)
+                    merged[id(old), new.name] = with_advertisements(new, lost)
                 kept[address] = merged[id(old), new.name]
                 until[address] = end
         self.kept = kept

@@ -8,15 +8,22 @@ from typing import NamedTuple
 from cluster.config.orphans import GRACE_S
 from controller.errors import PendingCode
 from tests.invalidpools import World
-from tests.resources import RACK, l2, pool
+from tests.resources import RACK, bgp, l2, pool
 from tests.seed import chosen_seed
 from tests.unit.controller.builders import service
 
-WALKS = 8
+WALKS = 6
 STEPS = 20
 NAMESPACES = ("shop", "bank", "default")
 POOL = "metallb.io/address-pool"
 REVERSED = "198.18.200.9-198.18.200.1"
+ADVERTISEMENTS = (
+    l2(RACK, "rack"),
+    l2("interfaces: [vlan5]", "vlan"),
+    bgp("peers: [r1]", "r1"),
+    bgp("peers: [r2]", "r2"),
+)
+TWICE = {"ipAddressPools": ["x", "x"]}
 
 
 class Plan(NamedTuple):
@@ -40,8 +47,8 @@ class Walk:
         self.plans = {}
         self.wishes = {}
         self.given = {}
-        self.advertisement = l2(RACK)
-        self.world = World(self.advertisement)
+        self.advertisements = list(ADVERTISEMENTS)
+        self.world = World(*self.advertisements)
         self.announced = None
         for _ in range(3):
             self.add_pool()
@@ -78,13 +85,39 @@ class Walk:
         self.plans[new.name] = new
         self.world.apply(new.written(REVERSED), deleting=[old.written(old.network)])
 
-    def break_advertisement(self):
-        self.world.apply(l2("ipAddressPools: [x, x]", self.advertisement["metadata"]["name"]))
+    def rename_pool_beside_an_overlap(self):
+        """Rename a pool in use, while an older pool that is left out contains the same addresses."""
+        config = self.world.config
+        used = {config.pool_of(ip_address(address)) for address, _ in self.given.values()}
+        # A Service that names the pool would rightly lose its address.
+        named = {wish.metadata.annotations.get(POOL) for wish in self.wishes.values()}
+        names = (
+            {found.name for found in used if found and len(found.networks) == 1}
+            - named
+            - config.pool_errors.keys()
+        )
+        if not names:
+            return
+        old = self.plans.pop(self.rng.choice(sorted(names)))
+        new = old._replace(name=f"{old.name}-new")
+        self.plans[new.name] = new
+        rival = self.new_plan()
+        self.world.apply(rival.written(f"{rival.network}, {old.network}"), created=0)
+        self.world.apply(new.written(new.network), deleting=[old.written(old.network)])
+        assert self.world.config.pool(new.name)
 
-    def rename_advertisement_with_a_typo(self):
-        old = self.advertisement
-        self.advertisement = l2("ipAddressPools: [x, x]", f"{old['metadata']['name']}-new")
-        self.world.apply(self.advertisement, deleting=[old])
+    def break_advertisement(self):
+        # Only layer 2 is broken in place, because the last valid version of a BGP object does not outlast a restart.
+        self.world.apply({**self.rng.choice(self.advertisements[:2]), "spec": TWICE})
+
+    def rename_advertisement(self):
+        """Rename an advertisement, mostly with a typo."""
+        number = self.rng.randrange(len(ADVERTISEMENTS))
+        old = self.advertisements[number]
+        spec = self.rng.choice((TWICE, TWICE, ADVERTISEMENTS[number]["spec"]))
+        metadata = old["metadata"] | {"name": f"{old['metadata']['name']}-new"}
+        self.advertisements[number] = {**old, "metadata": metadata, "spec": spec}
+        self.world.apply(self.advertisements[number], deleting=[old])
 
     def restart(self):
         self.world.restart()
@@ -121,8 +154,9 @@ class Walk:
 
     def step(self):
         mistakes = (self.add_invalid_pool, self.break_pool, self.rename_pool_with_a_typo) * 2
-        rare = (self.break_advertisement, self.rename_advertisement_with_a_typo, self.rebuild, self.add_pool)
-        self.rng.choice((*mistakes, *rare, self.restart, self.restart, *[self.add_service] * 8))()
+        renames = (self.rename_advertisement, self.rename_pool_beside_an_overlap) * 2
+        rare = (self.break_advertisement, self.rebuild, self.add_pool)
+        self.rng.choice((*mistakes, *renames, *rare, self.restart, self.restart, *[self.add_service] * 8))()
         self.check()
         self.world.wait(self.rng.choice((1, 5 * GRACE_S)))
         self.check()
@@ -134,8 +168,11 @@ class Walk:
         assert started.decider.config.pools == world.speaker.decider.config.pools == world.config.pools
         for name, (address, advertisements) in self.given.items():
             assert addresses.get(name) == address
-            assert world.speaker.advertisements(address) == advertisements
-            assert started.advertisements(address) == advertisements
+            announced = world.speaker.advertisements(address)
+            # A corrected advertisement adds to those of an address that was given out without it.
+            assert set(announced) >= set(advertisements)
+            assert len(set(announced)) == len(announced)
+            assert started.advertisements(address) == announced
             self.seen["held"] += ip_address(address) in world.config.held
         for name, wish in self.wishes.items():
             if name not in self.given:
@@ -177,7 +214,10 @@ class Walk:
 def test_invalid_objects_cost_only_what_they_touch():
     seed = chosen_seed()
     seen = Counter()
-    for number in range(WALKS):
+    # Some seeds need more walks to reach every kind of situation.
+    for number in range(5 * WALKS):
+        if number >= WALKS and len(+seen) == 3:
+            break
         walk = Walk(f"{seed}-{number}", seen)
         for _ in range(STEPS):
             walk.step()

@@ -159,7 +159,7 @@ async def test_the_last_valid_pools_serve_while_the_present_ones_are_invalid(clu
     shown = await controller.status()
     assert shown["config"]["stale"]
     assert {pool["name"]: pool["capacity"] for pool in shown["pools"]}["lan"] == 16
-    assert cluster.find("ConfigMap", "vipring-last-valid")["data"] == stored
+    assert cluster.find("ConfigMap", "vipring-last-valid")["data"] == stored | {"held.json": "[]"}
 
 
 @written_by(released.V0_4_0, released.V0_5_0)

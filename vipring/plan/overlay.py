@@ -77,9 +77,9 @@ def _store_last_valid(before: PlanResult, changed: Objects) -> None:
         return
     addresses = (ip_address(ip) for allocation in before.allocations.values() for ip in allocation.ips)
     pools = {address: pool for address in addresses if (pool := details.config.pool_of(address)) is not None}
-    text = lastvalid.encoded(lastvalid.with_former(configured.snapshot, pools))
+    data = lastvalid.entries(lastvalid.with_former(configured.snapshot, pools), configured.lb_class)
     metadata = ObjectMeta(name=lastvalid.NAME, namespace=configured.namespace)
-    changed.config_maps[metadata.key] = ConfigMap(metadata=metadata, data={lastvalid.KEY: text})
+    changed.config_maps[metadata.key] = ConfigMap(metadata=metadata, data=data)
 
 
 def _changes(before: PlanResult, after: PlanResult) -> Iterator[Change]:

@@ -26,7 +26,7 @@ from vipring.plan.resourcefiles import Filed
 class Configured(NamedTuple):
     """The active configuration, the namespace that it is read from, and errors and warnings about the resources.
 
-    `snapshot` is the copy of the pools in force that a controller would store.
+    `snapshot` is the copy of the pools in force that the controller of `lb_class` would store.
     """
 
     reading: Reading
@@ -34,6 +34,7 @@ class Configured(NamedTuple):
     errors: list[str]
     remarks: list[str]
     snapshot: lastvalid.LastValid | None
+    lb_class: str
 
 
 def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class: str) -> Configured:
@@ -100,7 +101,7 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
         remarks.append(reading.unused)
     if reading.source == "resources" and not errors:
         remarks += _unmatched(objects, list(files.values()))
-    return Configured(reading, home, errors, remarks, fallback.snapshot)
+    return Configured(reading, home, errors, remarks, fallback.snapshot, lb_class)
 
 
 def _replay_deleted_pools(sources: Sources, deleted: Iterable[Filed]) -> None:

@@ -58,6 +58,7 @@ def layer2_of(
             )
             for number, preferred in enumerate(spec.preferred_node_selectors)
         ),
+        name=resource.metadata.name,
     )
     return Attached(made, _selected(spec, pools, labelled), spec.ip_address_pools)
 
@@ -100,6 +101,7 @@ def bgp_of(
         node_selectors=selectors(spec.node_selectors, "spec.nodeSelectors"),
         service_selectors=selectors(spec.service_selectors, "spec.serviceSelectors"),
         as_path_prepend=spec.as_path_prepend or 0,
+        name=resource.metadata.name,
     )
     return Attached(made, chosen, spec.ip_address_pools)
 

@@ -5,8 +5,9 @@ An invalid object keeps the version that the copy has (docs/decisions/058-stored
 
 from __future__ import annotations
 
+import hashlib
 from collections.abc import Mapping
-from typing import Final, Literal
+from typing import Final, Literal, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -22,10 +23,13 @@ from cluster.errors import ConfigError
 from cluster.objects import ConfigMap
 from cluster.text import shown
 
+T = TypeVar("T")
+
 NAME: Final = "vipring-last-valid"
 """The name of the ConfigMap with the last valid pools.
 
-Controllers of all load balancer classes share it, because they read the same resources.
+Controllers of all load balancer classes share it, because they read the same resources. But each class has its own
+addresses in use, so it stores those that it holds under a key of its own.
 """
 KEY: Final = "resources.json"
 MAX_BYTES: Final = 1_000_000
@@ -36,7 +40,7 @@ class LastValid(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True)
     """A snapshot of pools and L2Advertisements that were in force together, sorted by name.
 
     `version` is the format's version. Decoding fails for any value but 1. `held` has the addresses in use
-    that have lost their pool or an advertisement. vipring 0.10.0 ignores that field.
+    that have lost their pool or an advertisement. It is stored apart from the other fields: see `entries`.
     """
 
     version: Literal[1]
@@ -78,6 +82,35 @@ def encoded(valid: LastValid) -> str:
     return msgspec.json.encode(valid, order="deterministic").decode()
 
 
+def class_suffix(lb_class: str) -> str:
+    """Return what sets a class's key and field manager apart. A class's name is not valid in either."""
+    return f"-{hashlib.sha256(lb_class.encode()).hexdigest()[:16]}" if lb_class else ""
+
+
+def _held_key(lb_class: str) -> str:
+    return f"held{class_suffix(lb_class)}.json"
+
+
+def entries(valid: LastValid, lb_class: str) -> dict[str, str]:
+    """Return the entries of the ConfigMap's data in which the controller of a class stores its snapshot."""
+    held = msgspec.json.encode(valid.held, order="deterministic").decode()
+    return {KEY: encoded(replace(valid, held=())), _held_key(lb_class): held}
+
+
+def stored_in(config_map: ConfigMap, lb_class: str) -> LastValid:
+    """Decode the snapshot of a class. Raises ConfigError if it is corrupt, or invalid for this version of vipring."""
+    key = _held_key(lb_class)
+    held = _parsed(key, (config_map.data or {}).get(key, "[]"), tuple[Held, ...])
+    return replace(decoded(text_in(config_map)), held=held)
+
+
+def _parsed(key: str, text: str, model: type[T]) -> T:
+    try:
+        return msgspec.json.decode(text, type=model)
+    except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
+        raise ConfigError(f"ConfigMap {NAME}: {key}: {shown(str(error))}") from None
+
+
 def text_in(config_map: ConfigMap | None) -> str:
     """Return the JSON snapshot stored in the ConfigMap, or an empty string if there is none."""
     return (config_map.data or {}).get(KEY, "") if config_map is not None else ""
@@ -85,28 +118,10 @@ def text_in(config_map: ConfigMap | None) -> str:
 
 def decoded(text: str) -> LastValid:
     """Decode a stored snapshot. Raises ConfigError if it is corrupt, or invalid for this version of vipring."""
-    try:
-        stored = msgspec.json.decode(text, type=LastValid)
-    except (msgspec.DecodeError, RecursionError, UnicodeError) as error:
-        raise ConfigError(f"ConfigMap {NAME}: {KEY}: {shown(str(error))}") from None
+    stored = _parsed(KEY, text, LastValid)
     if errors := read_resources(in_place_of({}, stored), {}).errors:
         raise ConfigError(f"ConfigMap {NAME}: {errors[0].line}")
     return stored
-
-
-def surviving(stored: LastValid, live: Resources) -> Resources:
-    """Return the snapshot's objects, without those that have since been deleted or recreated with another UID.
-
-    A live object without a UID comes from a file, and would update the stored one of its name.
-    """
-    return {
-        kind: {
-            name: saved
-            for name, saved in objects.items()
-            if name in live[kind] and live[kind][name].metadata.uid in ("", saved.metadata.uid)
-        }
-        for kind, objects in in_place_of({}, stored).items()
-    }
 
 
 def in_place_of(live: Resources, stored: LastValid) -> Resources:

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import Final, NamedTuple, TypeAlias
 
-from cluster.address import Address, by_number
+from cluster.address import Address, Network, by_number
 from cluster.config.lookup import Bound, bounds
 from cluster.config.prefixes import MAX_PREFIXES, Prefix, find_overlap, overlaps
 from cluster.config.resources.pools import TOO_MANY, WrittenPool
@@ -34,11 +34,13 @@ def choose_pools(
     written: Mapping[str, WrittenPool],
     last: Callable[[], Mapping[str, WrittenPool]],
     in_use: InUse,
+    last_networks: Iterable[Iterable[Network]],
 ) -> PoolChoice:
     """Choose for each pool its written version, its last valid version, or none.
 
     `names` are all pools, oldest first. `written` has those that could be parsed, and `last` returns the last
-    valid versions. Neither it nor `in_use` is called while all pools are valid.
+    valid versions. `last_networks` has the networks of each pool that was in force last, even if it has been deleted.
+    These two and `in_use` are not evaluated while all pools are valid.
 
     A pool in a conflict keeps its last valid version, and changes to the written one if that displaces no other pool.
     Where two versions cannot both stay, the pool in use wins, and else the older one.
@@ -52,7 +54,7 @@ def choose_pools(
     if not invalid:
         return PoolChoice(sound, errors)
     versions = _first_versions(sound, last(), invalid)
-    usage = _Usage(in_use)
+    usage = _Usage(in_use, last_networks)
     while True:
         space = _Space()
         ranked = sorted(
@@ -121,7 +123,8 @@ def _overlap_error(blamed: Prefix, other: Prefix, cure: str = _SHRINK) -> str:
 class _Usage:
     """The addresses in use, sorted for the question whether a pool has one."""
 
-    def __init__(self, in_use: InUse) -> None:
+    def __init__(self, in_use: InUse, last_networks: Iterable[Iterable[Network]]) -> None:
+        self._last_networks = set(map(frozenset, last_networks))
         self._by_pool: dict[str, list[Bound]] = {}
         for number, pool in sorted((by_number(address), pool) for address, pool in in_use()):
             self._by_pool.setdefault(pool, []).append(number)
@@ -130,12 +133,16 @@ class _Usage:
     def _all(self) -> list[Bound]:
         return sorted(number for numbers in self._by_pool.values() for number in numbers)
 
-    def rank(self, pool: WrittenPool) -> tuple[bool, bool]:
+    def rank(self, pool: WrittenPool) -> tuple[bool, bool, bool]:
         """A sort key that puts first the pools that have given out an address, and then those that contain one.
 
         The second kind counts because a renamed pool has given out none, and early MetalLB recorded no pool.
+        Among those, a pool with the same networks as one that was in force comes first, because it is the successor.
         """
-        return not _has_any(pool, self._by_pool.get(pool.pool.name, ())), not _has_any(pool, self._all)
+        has_given = _has_any(pool, self._by_pool.get(pool.pool.name, ()))
+        contains = _has_any(pool, self._all)
+        succeeds = contains and frozenset(pool.pool.networks) in self._last_networks
+        return not has_given, not contains, not succeeds
 
 
 def _has_any(pool: WrittenPool, numbers: Sequence[Bound]) -> bool:

@@ -38,7 +38,7 @@ from cluster.config.resources.kinds import (
 from cluster.config.resources.lastgood import LastGood, Routed, fits, select_usable
 from cluster.config.resources.peers import peer_of, profile_of
 from cluster.config.resources.poolchoice import InUse, choose_pools
-from cluster.config.resources.pools import WrittenPool, intended_pool, pool_of
+from cluster.config.resources.pools import WrittenPool, intended_pool, networks_in, pool_of
 from cluster.config.resources.remarks import warnings_for
 from cluster.errors import ConfigError
 from cluster.text import few, quoted, shown
@@ -208,6 +208,18 @@ class _Reader:
         found = sorted(self._resources.get(kind, {}).values(), key=lambda resource: resource.metadata.age)
         return {resource.metadata.name: resource for resource in found}
 
+    def _surviving(self, kind: Kind) -> dict[str, Resource]:
+        """Return the last valid versions, without those of objects that were deleted or recreated with another UID.
+
+        A live object without a UID comes from a file, and would update the stored one of its name.
+        """
+        live = self._resources.get(kind, {})
+        return {
+            name: saved
+            for name, saved in self._last_versions.get(kind, {}).items()
+            if name in live and live[name].metadata.uid in ("", saved.metadata.uid)
+        }
+
     def _invalid(self, kind: Kind) -> set[str]:
         return {error.name for error in self.errors if error.kind is kind}
 
@@ -248,9 +260,13 @@ class _Reader:
         parsed = self._parse_all(POOL, lambda resource: pool_of(resource, before.get(resource.metadata.name)))
         for name, written in parsed.items():
             self.host_bits += [Finding(POOL, name, text) for text in written.host_bits]
-        saved = self._last_versions.get(POOL, {})
+        saved = self._surviving(POOL)
         choice = choose_pools(
-            list(live), parsed, lambda: {name: pool_of(saved[name]) for name in saved}, in_use
+            list(live),
+            parsed,
+            lambda: {name: pool_of(saved[name]) for name in saved},
+            in_use,
+            map(networks_in, self._last_versions.get(POOL, {}).values()),
         )
         self.errors += [Finding(POOL, name, text) for name, text in choice.errors.items()]
         for name, chosen in choice.pools.items():
@@ -264,7 +280,7 @@ class _Reader:
         found = self._parse_all(L2_ADVERTISEMENT, lambda resource: layer2_of(resource, pools, labelled))
         in_force = self.in_force[L2_ADVERTISEMENT]
         in_force.update((name, self._resources[L2_ADVERTISEMENT][name]) for name in found)
-        for name, saved in self._last_versions.get(L2_ADVERTISEMENT, {}).items():
+        for name, saved in self._surviving(L2_ADVERTISEMENT).items():
             if name not in found:
                 found[name] = layer2_of(saved, pools, labelled)
                 in_force[name] = saved

@@ -190,6 +190,60 @@ def test_a_rename_with_a_typo_withdraws_nothing_even_after_a_power_cut(rename, p
     assert world.speaker.advertisements("198.18.1.0") == ()
 
 
+@pytest.mark.parametrize("pause_s", [0, GRACE_S / 2], ids=["at once", "deletion first"])
+@pytest.mark.parametrize(("make", "field"), [(l2, "interfaces"), (bgp, "peers")])
+def test_a_rename_with_a_typo_keeps_an_advertisement_beside_others_of_its_kind(make, field, pause_s):
+    world = World(LAN, make(f"{field}: [first]", "a"))
+    world.add(service())
+    for name in ("b", "c"):
+        renamed = make(f"{field}: [{name}]", name)
+        world.apply(renamed)
+        before = world.speaker.advertisements("198.18.1.0")
+        if pause_s:
+            world.apply(deleting=[renamed])
+            world.wait(pause_s)
+        world.apply(make("ipAddressPools: [lan, lan]", f"{name}2"), deleting=() if pause_s else [renamed])
+        world.wait(LONG_S)
+        assert_announced_alike(world, "198.18.1.0", before)
+        world.restart()
+    world.apply(make(f"{field}: [edited]", "a"), make(f"{field}: [b]", "b2"))
+    found = world.speaker.advertisements("198.18.1.0")
+    assert [getattr(advertisement, field) for advertisement in found] == [{"edited"}, {"b"}, {"c"}]
+    world.apply(make(f"{field}: [other]", "c2"))
+    found = world.speaker.advertisements("198.18.1.0")
+    assert [getattr(advertisement, field) for advertisement in found] == [{"edited"}, {"b"}, {"other"}]
+
+
+@pytest.mark.parametrize("creates_first", [False, True])
+def test_a_valid_rename_does_not_let_an_older_left_out_pool_take_over(creates_first):
+    lan = l2("ipAddressPools: [lan, lan2], interfaces: [eth0]", "a")
+    world = World(LAN, lan, l2("ipAddressPools: [typo], interfaces: [dmz0]", "b"))
+    world.add(service())
+    world.apply(pool(name="typo", addresses="198.18.1.0/29"))
+    before = world.speaker.advertisements("198.18.1.0")
+    renamed = pool(name="lan2", addresses="198.18.1.0/28")
+    if creates_first:
+        world.apply(renamed)
+    world.apply(renamed, deleting=[LAN])
+    for _ in range(2):
+        assert list(in_force(world)) == ["lan2"]
+        assert_announced_alike(world, "198.18.1.0", before)
+        world.restart()
+
+
+def test_speakers_agree_on_a_version_although_the_controller_missed_a_newer_one():
+    world = World(LAN, l2())
+    world.add(service())
+    before = world.speaker.advertisements("198.18.1.0")
+    copy = world.copy
+    world.apply(l2(RACK))
+    world.speaker_is_cut_off = True
+    world.apply(l2("ipAddressPools: [lan, lan]"))
+    world.copy = copy
+    world.speaker.read(world)
+    assert_announced_alike(world, "198.18.1.0", before)
+
+
 def test_a_later_mistake_does_not_bring_back_a_deleted_advertisement():
     world = World(LAN, l2())
     world.add(service())

@@ -7,7 +7,7 @@ from structlog.testing import capture_logs
 from chaos import install
 from cluster import configwatch, statusobjects
 from cluster.config.resources.kinds import L2_ADVERTISEMENT, POOL, STATE
-from cluster.config.resources.lastvalid import NAME, decoded, text_in
+from cluster.config.resources.lastvalid import NAME, decoded, stored_in, text_in
 from cluster.errors import ApiError, ConfigError
 from cluster.objects import ConfigMap
 from controller import lastvalid
@@ -74,7 +74,7 @@ async def test_a_controller_that_started_from_the_copy_restores_it(bench, monkey
 async def test_a_deleted_advertisement_leaves_the_copy_after_the_grace_period(bench, monkeypatch):
     async def holds(count):
         found, _ = await bench.admin.list(MAPS, ConfigMap, field_selector=f"metadata.name={NAME}")
-        return len(decoded(text_in(found[0])).held) == count
+        return len(stored_in(found[0], "").held) == count
 
     monkeypatch.setattr(configwatch, "GRACE_S", 0.05)
     await bench.service("a")
@@ -86,6 +86,23 @@ async def test_a_deleted_advertisement_leaves_the_copy_after_the_grace_period(be
         await until(lambda: holds(1))
         await bench.admin.delete(f"{L2_ADVERTISEMENT.path(SYSTEM)}/new")
         await until(lambda: holds(0))
+
+
+async def test_the_controller_of_another_class_leaves_the_held_addresses_alone(bench):
+    async def holds():
+        return bool(stored_in(await bench.admin.get(f"{MAPS}/{NAME}", ConfigMap), "").held)
+
+    await bench.service("a")
+    async with controller(bench):
+        await copy_has(bench, ["a"])
+        await bench.addresses_become({"a": ["198.18.1.0"]})
+        await create(bench, l2("ipAddressPools: [a, a]", "new"))
+        await bench.admin.delete(f"{L2_ADVERTISEMENT.path(SYSTEM)}/a")
+        await until(holds)
+    await create(bench, pool(name="b", addresses="198.18.2.0/24"))
+    async with controller(bench, lb_class="example.org/other"):
+        await copy_has(bench, ["a", "b"])
+    assert await holds()
 
 
 async def test_the_copy_is_repaired_and_emptied_when_it_would_not_fit(bench, monkeypatch):

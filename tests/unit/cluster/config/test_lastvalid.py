@@ -13,7 +13,7 @@ from cluster.annotations import FROM_POOL
 from cluster.config.held import from_records
 from cluster.config.reading import applicable
 from cluster.config.resources.kinds import POOL, Resource
-from cluster.config.resources.lastvalid import decoded, encoded
+from cluster.config.resources.lastvalid import KEY, encoded, entries, stored_in
 from cluster.config.sources import Sources
 from cluster.objects import ConfigMap, Service
 from tests.recorded import record, recorded
@@ -147,7 +147,7 @@ def test_a_change_of_a_service_causes_a_reading_only_if_it_can_alter_one():
 
 
 def holding_copy():
-    """The stored text while one pool has its last valid version, one is left out, and an address is held."""
+    """The stored data while one pool has its last valid version, one is left out, and an address is held."""
     selecting = (
         "nodeSelectors: [{matchLabels: {a: b}, matchExpressions: [{key: c, operator: In, values: [d]}]}]"
     )
@@ -157,14 +157,14 @@ def holding_copy():
     before = update_config(made).pool("a")
     made.set_resource(POOL, "a", None)
     sources(with_uid(pool(name="b", addresses="x")), pool(name="a2", addresses="x"), into=made)
-    return encoded(snapshot(made)), before
+    return entries(snapshot(made), ""), before
 
 
 @recorded
 def test_the_stored_form_of_a_held_address():
-    text, before = holding_copy()
-    record(json.dumps(json.loads(text)["held"], indent=1))
-    (former,) = from_records(decoded(text).held).values()
+    data, before = holding_copy()
+    record(json.dumps(json.loads(data["held.json"]), indent=1))
+    (former,) = from_records(stored_in(ConfigMap(data=data), "").held).values()
     assert former.advertisements == before.advertisements
 
 
@@ -175,7 +175,7 @@ def test_0_10_0_reads_the_copy_after_a_rollback():
     )
     folder = released.sources(released.V0_10_0)
     output = subprocess.check_output(
-        [sys.executable, "-Bc", code], input=holding_copy()[0], cwd=folder, text=True
+        [sys.executable, "-Bc", code], input=holding_copy()[0][KEY], cwd=folder, text=True
     )
     assert output == f"{B['spec']}\n"
 

@@ -7,6 +7,7 @@ import pytest
 from typer.testing import CliRunner
 
 from tests.clusterapi import served
+from tests.resources import stored
 from tests.unit.vipring.forecast.world import CLAIM, DIRECT, FRONT, ROUTED, SHOP, SITE, STICKY, TRAEFIK, World
 from vipring.cli import app
 from vipring.health import bundle
@@ -164,6 +165,28 @@ def test_forbidden_routes_are_unknown_only_where_they_exist_and_never_concern_do
     assert outages(flag)["(all HTTPRoutes)"] == "unknown"
     after = run("doctor", flag, "--bundle", tmp_path / "bundle")
     assert (after.exit_code, after.stdout) == (before.exit_code, before.stdout)
+
+
+@pytest.mark.system
+@pytest.mark.parametrize("mistake", [{}, {"name": "new", "uid": "new"}], ids=["edit", "rename"])
+def test_an_invalid_pool_counts_as_the_speakers_apply_it(tmp_path, mistake):
+    world = World()
+    pool = world.lists["ipaddresspools"]["metallb-system/l2"]
+    advertisement = world.lists["l2advertisements"]["metallb-system/l2"]
+    file = tmp_path / "bundle.json.gz"
+    with served(world.cluster, tmp_path) as api:
+        world.serve_by(api)
+        before = world.snapshot().topology.announcements[world.addresses[DIRECT]]
+        del api.refused["vipring-last-valid"]
+        api.documents["vipring-last-valid"] = stored(
+            pool | {"kind": "IPAddressPool"}, advertisement | {"kind": "L2Advertisement"}
+        )
+        pool["spec"]["addresses"] = ["198.19.0.9-198.19.0.1"]
+        pool["metadata"] |= mistake
+        run("doctor", "--kubeconfig", api.kubeconfig, "--bundle", file)
+    topology = json.loads(gzip.decompress(file.read_bytes()))["snapshot"]["topology"]
+    assert before.candidates
+    assert topology["announcements"][world.addresses[DIRECT]]["candidates"] == list(before.candidates)
 
 
 @pytest.mark.system

@@ -50,6 +50,7 @@ class Listed:
     other_routes: set[str] = field(default_factory=set)
     resources: list[tuple[Kind, Resource]] = field(default_factory=list)
     config_map: ConfigMap | None = None
+    last_valid: ConfigMap | None = None
     kube_proxy: KubeProxy | None = None
     cilium: ConfigMap | None = None
     version: Tree = field(default_factory=dict)

@@ -9,6 +9,7 @@ from typing import Final, TypeVar
 import msgspec
 
 from cluster.api.client import ApiClient
+from cluster.config.resources import lastvalid
 from cluster.config.resources.kinds import CONFIGURING, Resource
 from cluster.objects import ConfigMap, Object
 from reporter import wire
@@ -118,6 +119,8 @@ async def read_topology(client: ApiClient, speakers: Sequence[RunningPod]) -> To
             path = Ref(kind.name, namespace).path
             resources, _ = await if_served(client, path, client.list(path, Resource)) or ([], "")
             found.resources += [(kind, resource) for resource in resources]
+        stored = Ref("ConfigMap", namespace, lastvalid.NAME)
+        found.last_valid = await if_allowed(if_there(client.get(stored.path, ConfigMap)))
 
     async def read_version() -> None:
         found.version = await client.get("/version", Tree)
