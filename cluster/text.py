@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 SHOWN: Final = 200
@@ -58,8 +58,8 @@ def unseen(text: str) -> str:
     return "" if text.isprintable() else " (with a line break or an invisible character in it)"
 
 
-def few(texts: Iterable[str]) -> str:
+def few(texts: Iterable[str], escape: Callable[[str], str] = shown) -> str:
     """Join the first three texts, escaped for a message, and append how many more there are."""
     every = list(texts)
     more = f" and {len(every) - NAMED} more" if len(every) > NAMED else ""
-    return ", ".join(map(shown, every[:NAMED])) + more
+    return ", ".join(map(escape, every[:NAMED])) + more

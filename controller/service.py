@@ -471,6 +471,8 @@ def _allocate_anywhere(
     try:
         return allocator.choose(service.metadata.key, choices, terms, rounds=rounds)
     except AllocationError as error:
+        if not invalid:
+            raise
         if (reserving := allocator.reservations.left_out_for(service)) is not None:
             cause = f'the serviceAllocation of pool "{shown(reserving)}" selects the Service'
             raise invalid.error(cause, reserving) from None

@@ -93,7 +93,7 @@ class Advice:
 
     def _pool(self) -> str:
         kind = "IPAddressPool" if self.source == "resources" else "ConfigMap's pool"
-        names = few(map(in_quotes, self.pools))
+        names = few(self.pools, in_quotes)
         return f"one of the {kind}s {names}" if len(self.pools) > 1 else f"the {kind} {names}".rstrip()
 
     def _peer(self) -> str:
