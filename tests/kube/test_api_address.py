@@ -23,6 +23,7 @@ def system(plane):
     metadata = {"name": "s1", "labels": {"node-role.kubernetes.io/control-plane": ""}}
     for tree in (
         crd("Addon", "k3s.cattle.io", "v1"),
+        crd("IPAddressPool", "metallb.io"),
         {"apiVersion": "v1", "kind": "Node", "metadata": metadata},
     ):
         kubectl("create", "-f", "-", stdin=json.dumps(tree))
@@ -33,14 +34,14 @@ def system(plane):
 class Release:
     """A release without the address, beside a pool."""
 
-    def __init__(self, plane, version, namespace):
+    def __init__(self, plane, version, namespace, *flags):
         self.helm = Helm(version, plane.directory, plane.kubeconfig, namespace)
         self.kubectl = Kubectl(plane.kubeconfig, plane.directory, namespace)
         self.service = f"service/{namespace}-api"
         self.kubectl("create", "namespace", namespace)
         self.kubectl("create", "configmap", "config")
         self.upgrade(
-            "--install", "--set=crds.enabled=false", f"--set=fullnameOverride={namespace}", address=""
+            "--install", "--set=crds.enabled=false", f"--set=fullnameOverride={namespace}", *flags, address=""
         )
 
     def upgrade(self, *flags, address=ADDRESS, fails=False):
@@ -75,7 +76,9 @@ def test_an_upgrade_that_would_take_the_address_away_is_refused(plane):
     """test_controller_update.py has the refusal under Helm 4, with a server's own address."""
     release = Release(plane, "helm3", "lost")
     release.upgrade(address="198.18.1.99")
-    release.upgrade()
+    pool = {"apiVersion": "metallb.io/v1beta1", "kind": "IPAddressPool", "metadata": {"name": "api"}}
+    release.upgrade("--set=apiServer.extraPorts={9345}", f"--set-json=extraDeploy={json.dumps([pool])}")
+    release.kubectl("annotate", release.service, "metallb.io/ip-allocated-from-pool=api")
     status = json.dumps({"status": {"loadBalancer": {"ingress": [{"ip": ADDRESS}]}}})
     release.kubectl("patch", release.service, "--subresource=status", "--type=merge", f"--patch={status}")
     before = release.kubectl.json(release.service)
@@ -85,6 +88,9 @@ def test_an_upgrade_that_would_take_the_address_away_is_refused(plane):
         ("delete", release.helm(*forgetful, fails=True)),
         ("delete", release.helm(*forgetful, f"--set=apiServer.address={ADDRESS}", fails=True)),
         ("replace", release.upgrade(address="198.18.1.2", fails=True)),
+        ("close port 6443 of", release.upgrade("--set=apiServer.port=443", fails=True)),
+        ("close port 9345 of", release.upgrade("--set-json=apiServer.extraPorts=[]", fails=True)),
+        ("delete the IPAddressPool api with", release.upgrade("--set-json=extraDeploy=[]", fails=True)),
         ("stop serving", release.upgrade("--set=loadBalancerClass=a.b/c", fails=True)),
     ]
     for harm, refusal in refusals:
@@ -92,8 +98,45 @@ def test_an_upgrade_that_would_take_the_address_away_is_refused(plane):
         assert "delete service lost-api -n lost" in refusal
     assert release.kubectl.json(release.service) == before
 
+    release.upgrade("--set=apiServer.extraPorts={9345,8132}")
+    release.kubectl("annotate", "ipaddresspool/api", "helm.sh/resource-policy=keep")
+    release.upgrade("--set-json=extraDeploy=[]")
     release.kubectl("delete", release.service)
     release.upgrade(address="")
+
+
+@pytest.mark.usefixtures("system")
+def test_without_the_charts_roles_an_upgrade_lists_no_services(plane):
+    release = Release(plane, "helm3", "restricted", "--set=rbac.create=false")
+    named = ["get", "create", "patch", "delete"]
+    rules = [
+        {"apiGroups": [""], "resources": ["services"], "verbs": named},
+        {
+            "apiGroups": [""],
+            "resources": ["secrets", "configmaps", "serviceaccounts", "nodes"],
+            "verbs": ["*"],
+        },
+        {
+            "apiGroups": ["apps", "batch", "apiextensions.k8s.io", "discovery.k8s.io", "metallb.io"],
+            "resources": ["*"],
+            "verbs": ["*"],
+        },
+    ]
+    role = {
+        "apiVersion": "rbac.authorization.k8s.io/v1",
+        "kind": "ClusterRole",
+        "metadata": {"name": "deployer"},
+    }
+    release.kubectl("create", "-f", "-", stdin=json.dumps(role | {"rules": rules}))
+    release.kubectl("create", "clusterrolebinding", "deployer", "--clusterrole=deployer", "--user=deployer")
+    as_deployer = "--kube-as-user=deployer"
+
+    release.upgrade(as_deployer, address="")
+    release.upgrade(as_deployer, "--set=apiServer.ownClass=false")
+    assert release.service_class() == API_CLASS
+    assert "would delete the API servers' address" in release.upgrade(as_deployer, address="", fails=True)
+    release.kubectl("delete", release.service)
+    release.upgrade(as_deployer, address="")
 
 
 @pytest.mark.parametrize("version", VERSIONS)
@@ -121,5 +164,8 @@ def test_kubeadms_endpoint_is_refused_unless_the_release_has_it_already(plane, s
     kubeadm(f"{ADDRESS}:6443")
     release.upgrade()
     release.kubectl("delete", release.service)
+    kubeadm(f"{longer}:6443")
+    assert "controlPlaneEndpoint" in release.upgrade(address=longer, fails=True)
+    kubeadm(f"{ADDRESS}:6443")
     release.upgrade()
     system("delete", "configmap/kubeadm-config")

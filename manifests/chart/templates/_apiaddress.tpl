@@ -1,10 +1,17 @@
 {{/*
 Prints a line if the upgrade would take the API servers' address from its users.
 It looks at all Services, because an upgrade that has lost its values may also have lost fullnameOverride.
+With rbac.create=false, Helm may have few rights, so it reads only the Service that the live controller keeps.
 */}}
 {{- define "vipring.refusals.apiAddressLost" -}}
 {{- $v := include "vipring.values" . | fromJson -}}
-{{- range $service := (lookup "v1" "Service" .Release.Namespace "").items }}
+{{- $services := list -}}
+{{- if $v.rbac.create -}}
+  {{- $services = (lookup "v1" "Service" .Release.Namespace "").items -}}
+{{- else if contains "--api-service=" (toJson (lookup "apps/v1" "Deployment" .Release.Namespace (print (include "vipring.fullname" .) "-controller")).spec) -}}
+  {{- $services = list (lookup "v1" "Service" .Release.Namespace (include "vipring.apiService" .)) | compact -}}
+{{- end -}}
+{{- range $service := $services }}
 {{- if include "vipring.isApiService" (list $ $service) }}
   {{- $name := $service.metadata.name }}
   {{- $address := index $service.metadata.annotations "metallb.io/loadBalancerIPs" }}
@@ -17,9 +24,16 @@ It looks at all Services, because an upgrade that has lost its values may also h
   {{- else if not (has $class $served) }}
     {{- $key = "loadBalancerClass" }}
     {{- $harm = "stop serving" }}
-  {{- else if and (ne (lower $address) (lower $v.apiServer.address)) (dig "status" "loadBalancer" "ingress" list $service) }}
+  {{- else if not (dig "status" "loadBalancer" "ingress" list $service) }}
     {{- /* An address that was never assigned has no users, so a typo can be corrected. */}}
+  {{- else if ne (lower $address) (lower $v.apiServer.address) }}
     {{- $harm = "replace" }}
+  {{- else if $port := include "vipring.droppedApiPort" (list $ $service) }}
+    {{- $key = "apiServer.port, apiServer.extraPorts" }}
+    {{- $harm = printf "close port %s of" $port }}
+  {{- else if $pool := include "vipring.droppedApiPool" (list $ $service) }}
+    {{- $key = "extraDeploy" }}
+    {{- $harm = printf "delete the IPAddressPool %s with" $pool }}
   {{- end }}
   {{- if $harm }}
   {{- $server := include "vipring.ownServer" (list $ $name) }}
@@ -39,6 +53,34 @@ It looks at all Services, because an upgrade that has lost its values may also h
   (hasKey $annotations "metallb.io/loadBalancerIPs")
   (not $service.spec.selector)
 }}true{{ end -}}
+{{- end -}}
+
+{{/* (list $ SERVICE): a port that the chart has given the live Service, and that the values no longer have. */}}
+{{- define "vipring.droppedApiPort" -}}
+{{- $server := (include "vipring.values" (first .) | fromJson).apiServer -}}
+{{- $kept := list (int $server.port) -}}
+{{- range $server.extraPorts }}{{ $kept = append $kept (int .) }}{{ end -}}
+{{- $dropped := "" -}}
+{{- range (last .).spec.ports -}}
+  {{- if and (regexMatch `^(https|tcp-[0-9]+)$` (toString .name)) (not (has (int .port) $kept)) }}{{ $dropped = int .port }}{{ end -}}
+{{- end -}}
+{{- $dropped -}}
+{{- end -}}
+
+{{/*
+(list $ SERVICE): the name of the Service's pool, if that belongs to the release and extraDeploy no longer has any pool.
+The pool of a dependency's release may come from the parent's templates, which this chart cannot see.
+*/}}
+{{- define "vipring.droppedApiPool" -}}
+{{- $root := first . -}}
+{{- $v := include "vipring.values" $root | fromJson -}}
+{{- $name := get (last .).metadata.annotations "metallb.io/ip-allocated-from-pool" -}}
+{{- $isDependency := contains "/charts/" $root.Template.BasePath -}}
+{{- $served := $root.Capabilities.APIVersions.Has "metallb.io/v1beta1/IPAddressPool" -}}
+{{- if and $name $served $v.rbac.create (not $isDependency) (not (contains "IPAddressPool" (toJson $v.extraDeploy))) -}}
+  {{- $pool := lookup "metallb.io/v1beta1" "IPAddressPool" $root.Release.Namespace $name -}}
+  {{- if include "vipring.wouldDelete" (list $root $pool) }}{{ $name }}{{ end -}}
+{{- end -}}
 {{- end -}}
 
 {{/* (list $ NAME): the URL of a ready API server in the EndpointSlice NAME, or else a pattern for one. */}}

@@ -24,6 +24,7 @@
 That Service's loadBalancerClass, if any. cluster/classes.py has the same name.
 The field is immutable, so a live Service keeps its own. ownClass counts only where `lookup` does not work,
 because --reuse-values carries the former default of false over. A lookup of a list is empty only there.
+The live controller proves the same without the right to list.
 */}}
 {{- define "vipring.apiClass" -}}
 {{- $v := include "vipring.values" . | fromJson -}}
@@ -33,6 +34,8 @@ because --reuse-values carries the former default of false over. A lookup of a l
 {{- else if $live -}}
   {{- $live.spec.loadBalancerClass | default "" -}}
 {{- else if $v.apiServer.ownClass -}}
+  vipring.io/api-server
+{{- else if lookup "apps/v1" "Deployment" .Release.Namespace (print (include "vipring.fullname" .) "-controller") -}}
   vipring.io/api-server
 {{- else if lookup "v1" "Service" .Release.Namespace "" -}}
   vipring.io/api-server

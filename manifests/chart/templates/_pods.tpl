@@ -6,6 +6,10 @@
 {{- /* Flux, Argo CD and `helm template` show no NOTES. The Pods lack this annotation, so a change of it restarts none. */ -}}
 {{- $annotations := dict -}}
 {{- with include "vipring.ignored" (first .) }}{{ $_ := set $annotations "vipring.io/ignored-values" . }}{{ end -}}
+{{- /* This record outlasts the address's Service, so that a refusal can tell a restored address from a new one. */ -}}
+{{- with and (eq (last .) "controller") (include "vipring.values" (first .) | fromJson).apiServer.address -}}
+  {{- $_ := set $annotations "vipring.io/api-address" . -}}
+{{- end -}}
 {{- include "vipring.metadata" (list (first .) (last .) (print (include "vipring.fullname" (first .)) "-" (last .)) $labels $annotations) -}}
 {{- end -}}
 
