@@ -95,3 +95,8 @@ class Helm:
     def render(self, values: dict | None = None, *, release="metallb", chart=CHART) -> dict[str, dict]:
         """What a release consists of, without its hook."""
         return objects(self("template", release, chart, "--no-hooks", values=values))
+
+
+def notes(helm: Helm, values: dict) -> str:
+    output = helm("install", "metallb", CHART, "--dry-run=client", "--output=json", values=values)
+    return " ".join(json.loads(output)["info"]["notes"].split())

@@ -6,8 +6,7 @@ import pytest
 import yaml
 
 from chaos import released
-from tests.chart.helm import BEFORE, CHART, container, pod, workload
-from tests.chart.test_values import notes
+from tests.chart.helm import BEFORE, CHART, container, notes, pod, workload
 from vipring.daemon import flags
 from vipring.daemon.secureflags import SecureOptions
 

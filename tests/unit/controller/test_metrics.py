@@ -4,7 +4,7 @@ import pytest
 
 from controller.metrics import Counts, LeaderState, registry
 from tests.unit.controller.builders import pool, resources, service
-from tests.unit.controller.test_resources import B0, IPS, MANUAL, POOL, A, Cluster
+from tests.unit.controller.reconciling import B0, IPS, MANUAL, POOL, A, Cluster
 
 
 def by_pool(name, pools, *services):

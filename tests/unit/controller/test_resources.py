@@ -10,64 +10,20 @@ from cluster.config.reading import Refusal
 from controller.metrics import Counts, LeaderState, registry
 from controller.reconcile import Reconciler
 from tests.unit.controller import simulated
-from tests.unit.controller.builders import dual, kept, patched, pool, resources, service, team
+from tests.unit.controller.builders import dual, kept, pool, resources, service, team
+from tests.unit.controller.reconciling import A0, B0, IPS, MANUAL, POOL, WEB, A, Cluster
 
-A0 = "198.18.1.0"
 A1 = "198.18.1.1"
-B0 = "198.18.2.0"
 C0 = "198.18.3.0"
 SIX = "2001:2::100"
-A = pool("a", f"{A0}/31")
 B = pool("b", f"{B0}/31")
 C = pool("c", f"{C0}/31")
-MANUAL = pool("b", B0, auto=False)
 V6 = pool("six", SIX)
 BOTH = pool("both", C0, SIX)
-POOL = "metallb.io/address-pool"
-IPS = "metallb.io/loadBalancerIPs"
 FROM = "metallb.io/ip-allocated-from-pool"
 OLD_POOL = "metallb.universe.tf/address-pool"
-WEB = service()
 IN_B = service(annotations={POOL: "b"})
 CLOSED = "pool b not compatible for ip assignment"
-
-
-class Cluster:
-    """A reconciler whose writes arrive at once. Namespace `default` is of team red, and `other` of team blue."""
-
-    def __init__(self, found, *services, lb_class=""):
-        self.core = Reconciler(lb_class)
-        self.core.set_namespace(team("default", "red"))
-        self.core.set_namespace(team("other", "blue"))
-        for each in services:
-            self.core.set_service(each)
-        self.core.set_synced()
-        self.facts = self.core.take_config(found)
-        self.web = WEB
-        self.settle()
-
-    def settle(self):
-        """The addresses of Service web afterwards."""
-        self.events = []
-        self.writes = 0
-        while (step := self.core.step()) is not None:
-            assert step.others is None
-            key = step.service.metadata.key
-            if key.endswith("/web"):
-                self.web = step.service
-                self.events += [(event.type, event.reason, event.message) for event in step.events]
-            if step.write:
-                self.writes += 1
-                assert self.writes < 10
-                wanted = self.core.take_write(key)
-                write = *wanted, self.core.annotations(key)
-                self.core.record_written(*write)
-                self.core.set_service(patched(*write))
-        return self.ips
-
-    @property
-    def ips(self):
-        return [entry.ip for entry in self.web.status.load_balancer.ingress]
 
 
 def table(names, rows):

@@ -30,7 +30,7 @@ from tests.resources import RACK, bgp, config, peer, pool
 from tests.unit.speaker.builders import VIP, piece, pod, service
 from tests.unit.speaker.fakes import Bell
 from tests.unit.speaker.states import state as speaker_state
-from tests.unit.vipring.daemon.test_server import pages, served
+from tests.unit.vipring.daemon.serving import pages, served
 from vipring.daemon.login import Login
 
 RACKS = {"n1": "a", "n2": "a", "n3": "b"}

@@ -6,6 +6,8 @@ import random
 import pytest
 from msgspec.structs import replace
 
+from cluster.config.reading import Refusal
+from cluster.config.sources import Reading
 from cluster.objects import Node, ObjectMeta
 from election.order import Order
 from speaker.decide.decider import Decider
@@ -210,7 +212,7 @@ def test_status_objects():
     assert len(node_label("n" * 253)) == 63
 
 
-def test_a_speaker_that_starts_beside_a_faulty_object_is_not_ready_and_owns_only_as_the_last_one():
+def test_a_speaker_that_starts_beside_a_refused_config_map_is_not_ready_and_owns_only_as_the_last_one():
     decider = decided(l2())
     speaker = dataclasses.replace(state(), decider=decider)
     decider.config = None
@@ -218,8 +220,8 @@ def test_a_speaker_that_starts_beside_a_faulty_object_is_not_ready_and_owns_only
     feed = KubernetesWatches(
         options=SpeakerOptions(node_name="n1"), state=speaker, rng=random.Random(1), put=lambda call: call()
     )
-    feed.take_reading(sources(pool(), pool(name="b")).update_reading())
-    feed.take_reading(sources(pool(), l2(), pool(name="b")).update_reading())
+    for rest in (config(pool()), config(pool(), l2())):
+        feed.take_reading(Reading(Refusal("the ConfigMap has no pool for a Service", rest), "configmap"))
     for members, owns in ((["n2"], False), ([], True), (["n1", "n2"], True), (["n1"], True)):
         decider.set_members(members, "joined")
         decider.take(1.0)

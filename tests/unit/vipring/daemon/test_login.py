@@ -9,7 +9,7 @@ from ipaddress import ip_network
 import pytest
 
 from cluster.api import credentials
-from tests.unit.vipring.daemon.test_server import pages, served
+from tests.unit.vipring.daemon.serving import pages, served
 from vipring.daemon.localsocket import is_local
 from vipring.daemon.login import PROXY_HEADERS, Login
 from vipring.daemon.poduid import own_pod_uid

@@ -8,8 +8,8 @@ from speaker.status import ApiStatus, Gap, UnprotectedStatus, Unready
 from tests.edits import edited
 from tests.recorded import recorded
 from tests.unit.vipring.health.changes import WEB, A, cluster, leader, service, shop, status, unready
+from tests.unit.vipring.health.connections import NO_ARP, OUTSIDE, PEER, tried, unreachable
 from tests.unit.vipring.health.snapshots import ago, diagnosis, findings, told
-from tests.unit.vipring.health.test_suspects import NO_ARP, OUTSIDE, PEER, tried, unreachable
 from vipring.health.overview import overview
 
 ROUTED_TOO = {"table addresses 0 routed": True, "table addresses 0 nodes": ("n1", "n2", "n3")}

@@ -3,7 +3,8 @@
 from msgspec.structs import replace
 
 from controller.losses import LostAddress
-from tests.unit.vipring.health.test_findings import leader_says, snapshot
+from tests.clusters import snapshot
+from tests.unit.vipring.health.snapshots import leader_says
 from vipring.health.overview import overview
 
 WAITING = LostAddress(

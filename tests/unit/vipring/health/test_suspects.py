@@ -9,32 +9,36 @@ from typing import NamedTuple
 import pytest
 from msgspec.structs import replace
 
-from tests.clusters import ROUTER, snapshot
+from tests.clusters import snapshot
 from tests.edits import edited
 from tests.recorded import recorded
+from tests.unit.vipring.health.connections import (
+    ALL,
+    CLIENT,
+    LAYER2,
+    NO_ARP,
+    NODE_PORTS_WORK,
+    OUTSIDE,
+    PEER,
+    PODS,
+    tried,
+    unreachable,
+)
 from tests.unit.vipring.health.snapshots import diagnosis
 from vipring.doctor.diagnosis import ping_hint
 from vipring.health.checks.datapath import wanted_connections
 from vipring.health.checks.suspectremedies import REMEDIES
 from vipring.health.checks.suspects import Suspect
-from vipring.health.inspection import Inspection, KubeProxy, Target
+from vipring.health.inspection import Inspection, KubeProxy
 from vipring.health.snapshot import Snapshot
 
-CLIENT = "198.18.0.2"
 GATEWAY = "198.18.0.254"
-PEER = ROUTER.partition(":")[0]
-LAYER2 = snapshot(3, 1)
 BGP = snapshot(3, 1, routed=1)
 (ADDRESS,) = LAYER2.services[0].addresses
-PODS = Target(pod="web-0-a", port=80, declared=((80, "http"),), policies=())
 DENIED = replace(PODS, policies=("deny",))
 LAN_ONLY = replace(DENIED, admitted=("198.18.0.0/24",))
 LOCAL = edited(LAYER2, {"services * local": True})
-OUTSIDE = edited(LAYER2, {"speakers * status responder networks": ("198.18.0.0/16",)})
 REFUSED = {"outcome": "refused", "node_outcome": "refused"}
-NODE_PORTS_WORK = {"node_outcome": "connected", "failing": ()}
-NO_ARP = {"outcome": "unreachable", "reason": "noNeighbour", **NODE_PORTS_WORK}
-ALL = ("n1", "n2", "n3")
 
 
 def with_target_port(value):
@@ -43,18 +47,6 @@ def with_target_port(value):
 
 def with_ranges(*ranges):
     return edited(LAYER2, {"services * restricted": True, "services * source_ranges": ranges})
-
-
-def tried(cluster, failing=ALL, **ending):
-    """By default, the address and every NodePort time out for a client on the nodes' segment."""
-    (wanted,) = wanted_connections(cluster)
-    others = tuple(replace(trial, failures=int(trial.node in failing)) for trial in wanted.others)
-    usual = {"node_outcome": "timeout", "failures": 1, "others": others, "source": CLIENT, "target": PODS}
-    return replace(cluster, inspection=Inspection(connections=(replace(wanted, **usual | ending),)))
-
-
-def unreachable(sender):
-    return {"outcome": "unreachable", "reported_by": sender, **NODE_PORTS_WORK}
 
 
 class Case(NamedTuple):

@@ -4,7 +4,7 @@ import pytest
 
 from chaos import install
 from tests.resources import l2, pool
-from tests.unit.vipring.plan.test_unannounced import CLUSTER
+from tests.unit.vipring.plan.twonodes import CLUSTER
 
 FIRST = "198.18.1.0"
 LAN = pool(name="lan", addresses="198.18.1.0/28")

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.resources import bgp, peer, pool
-from tests.unit.vipring.plan.test_unannounced import CLUSTER
+from tests.unit.vipring.plan.twonodes import CLUSTER
 
 NEW = {
     "apiVersion": "v1",

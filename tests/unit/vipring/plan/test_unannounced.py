@@ -11,6 +11,7 @@ from cluster.annotations import EXCLUDE_LABEL
 from cluster.config.resources.kinds import POOL
 from tests.resources import bgp, l2, peer, pool
 from tests.unit.vipring.fakeapi import FakePod, fake_api
+from tests.unit.vipring.plan.twonodes import CLUSTER, NODES, READY, WEB
 from tests.unit.vipring.query.answers import peer as session
 from tests.unit.vipring.query.answers import status
 from vipring.cli import app
@@ -18,18 +19,6 @@ from vipring.plan.objectfiles import load
 from vipring.plan.planner import plan
 from vipring.plan.unannounced import Observed
 
-NODES = [
-    {
-        "apiVersion": "v1",
-        "kind": "Node",
-        "metadata": {"name": f"n{number}", "labels": {"rack": str(number)}},
-        "status": {"addresses": [{"type": "InternalIP", "address": f"198.18.0.1{number}"}]},
-    }
-    for number in (1, 2)
-]
-WEB = install.echo_service("web")
-READY = install.echo_slice("web", ["n1"])
-CLUSTER = [*NODES, WEB, READY]
 DUAL = {**WEB, "spec": {**WEB["spec"], "ipFamilyPolicy": "RequireDualStack"}}
 IBGP = "myASN: 64512, peerASN: 64512, peerAddress: 198.18.0.2"
 

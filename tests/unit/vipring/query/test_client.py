@@ -10,7 +10,7 @@ import anyio
 import pytest
 from typer.testing import CliRunner
 
-from tests.unit.vipring.daemon.test_server import pages, served
+from tests.unit.vipring.daemon.serving import pages, served
 from tests.unit.vipring.fakeapi import PODS, FakeApi, FakePod, fake_api, kubeconfig
 from vipring.cli import app
 from vipring.daemon.login import Login

@@ -50,7 +50,7 @@ def test_among_several_clusters_only_the_lab_is_refused(lab, tmp_path, monkeypat
 def test_odd_entries_beside_the_lab_do_not_hide_it(lab):
     document = json.loads(lab.read_text())
     document["clusters"][0]["cluster"]["extensions"].insert(0, {"name": "other", "extension": [1]})
-    document["clusters"][:0] = [None, {"name": "odd", "cluster": {"extensions": 1}}]
+    document["clusters"][:0] = [None, {"name": "odd", "cluster": {"extensions": None}}]
     lab.write_text(json.dumps(document))
     assert refusal(Where(kubeconfig=str(lab)))
 
