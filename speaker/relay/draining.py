@@ -25,11 +25,14 @@ class Draining:
         self._empty_counts = 0
         self._posted = ""
 
-    def take_count_request(self, now: float, *, in_maintenance: bool) -> bool:
+    def take_count_request(self, now: float, *, in_maintenance: bool, announcing: bool) -> bool:
         """Return whether to count the connections now, and if so schedule the next count. Call it at every tick."""
         if not in_maintenance:
             self.reset()
             return False
+        if announcing and self._posted == "ended":
+            # An address has returned, so the count of zero no longer holds until the end of the long interval.
+            self.reset()
         if self._count_at is not None and now < self._count_at:
             return False
         self._count_at = now + (DRAINED_COUNT_S if self._posted == "ended" else COUNT_S)
