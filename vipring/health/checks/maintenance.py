@@ -158,8 +158,14 @@ def as_planned(snapshot: Snapshot, found: Sequence[Finding]) -> Iterator[Finding
     """Yield the findings, but turn the expected warnings about nodes in maintenance into notes.
 
     `status --wait` still waits for these, so that a script does not end the maintenance of a broken node.
+    A node that still announces an address has clients, so its warnings stay.
     """
-    planned = snapshot.in_maintenance()
+    heard = snapshot.heard()
+    planned = {
+        node
+        for node in snapshot.in_maintenance()
+        if node not in heard or not any(vip.announcing for vip in heard[node].vips)
+    }
     for finding in found:
         expected = finding.id in _OF_THE_WORK and finding.severity == "warning"
         if expected and finding.nodes and planned.issuperset(finding.nodes):
