@@ -19,11 +19,14 @@ from cluster.text import shown
 
 InUse: TypeAlias = Callable[[], Iterable[tuple[Address, str]]]
 """Lists the addresses that Services have, each with the pool that it is said to come from, or with ""."""
-_SHRINK: Final = "an address must be listed once, so shrink one of the two entries"
+_ONCE: Final = "an address must be listed once"
 
 
 class PoolChoice(NamedTuple):
-    """The pools in force, which do not overlap, and an error for each pool in a conflict. Both are keyed by name."""
+    """The pools in force, which do not overlap, and an error for each pool in a conflict. Both are keyed by name.
+
+    The errors of the pools that must change come first.
+    """
 
     pools: dict[str, WrittenPool]
     errors: dict[str, str]
@@ -47,13 +50,15 @@ def choose_pools(
     """
     errors: dict[str, str] = {}
     sound = _sound_alone(written, errors)
+    conflicts: dict[str, tuple[Prefix, Prefix]] = {}
     for older, younger in overlaps(_prefixes(sound.values())):
-        errors.setdefault(younger.pool, _overlap_error(younger, older))
-        errors.setdefault(older.pool, _overlap_error(older, younger))
-    invalid = {name for name in names if name not in sound or name in errors}
+        conflicts.setdefault(younger.pool, (younger, older))
+        conflicts.setdefault(older.pool, (older, younger))
+    invalid = {name for name in names if name not in sound or name in conflicts}
     if not invalid:
         return PoolChoice(sound, errors)
-    versions = _first_versions(sound, last(), invalid)
+    last_valid = last()
+    versions = _first_versions(sound, last_valid, invalid)
     usage = _Usage(in_use, last_networks)
     while True:
         space = _Space()
@@ -71,8 +76,14 @@ def choose_pools(
         if movable is None:
             break
         versions[movable] = sound[movable]
+    applied = {name for name, pool in sound.items() if space.pools.get(name) is pool}
+    # A pool that wins by its age or name alone, as in a plan without a cluster, may well be the mistake.
+    established = {name for name in applied if name in last_valid or not all(usage.rank(sound[name]))}
+    for name in sorted(conflicts, key=applied.__contains__):
+        blamed, other = conflicts[name]
+        errors[name] = _overlap_error(blamed, other, _cure(sound[name], sound[other.pool], established))
     for name, pool in sound.items():
-        if space.pools.get(name) is not pool:
+        if name not in applied:
             errors.setdefault(name, space.obstacle(pool))
     return PoolChoice({name: space.pools[name] for name in names if name in space.pools}, errors)
 
@@ -85,7 +96,8 @@ def _sound_alone(written: Mapping[str, WrittenPool], errors: dict[str, str]) -> 
         if count + len(pool.pool.networks) > MAX_PREFIXES:
             errors[name] = TOO_MANY
         elif (overlap := find_overlap(pool.prefixes())) is not None:
-            errors[name] = _overlap_error(overlap[1], overlap[0])
+            cure = f"{_ONCE}, so shrink one of the two entries"
+            errors[name] = _overlap_error(overlap[1], overlap[0], cure)
         else:
             sound[name] = pool
             count += len(pool.pool.networks)
@@ -113,7 +125,22 @@ def _prefixes(pools: Iterable[WrittenPool]) -> list[Prefix]:
     return [prefix for pool in pools for prefix in pool.prefixes()]
 
 
-def _overlap_error(blamed: Prefix, other: Prefix, cure: str = _SHRINK) -> str:
+def _cure(first: WrittenPool, second: WrittenPool, established: set[str]) -> str:
+    """Say which of two overlapping pools to change. Shrinking an `established` one can renumber Services."""
+    for kept, refused in ((first.pool, second.pool), (second.pool, first.pool)):
+        if kept.name not in established:
+            continue
+        old, new = shown(kept.name), shown(refused.name)
+        if set(kept.networks) == set(refused.networks):
+            return (
+                f"{_ONCE}, so change or delete the pool {new}; to rename {old} instead, "
+                f"add {new} to its advertisements, put it into Services that name {old}, and then delete {old}"
+            )
+        return f"{_ONCE}, so change the pool {new}, and leave {old} as it is"
+    return f"{_ONCE}, so change the pool whose Services have none of the shared addresses"
+
+
+def _overlap_error(blamed: Prefix, other: Prefix, cure: str) -> str:
     return (
         f"{blamed.path}: {shown(blamed.written)} overlaps with {shown(other.written)} "
         f"of IPAddressPool {shown(other.pool)}: {cure}"

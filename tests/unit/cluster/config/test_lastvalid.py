@@ -63,8 +63,39 @@ def test_a_start_has_the_last_valid_pools_and_the_live_error(live):
     made = started(stored(A, ALL), *live, using="198.18.1.200")
     reading = made.update_reading()
     assert applicable(reading.found).pools == config(A, ALL).pools
-    assert reading.found.error == sources(*live).update_reading().found.error
+    without_copy = started(None, *live, using="198.18.1.200")
+    assert reading.found.error == without_copy.update_reading().found.error
     assert made.fallback.snapshot == made.fallback.stored
+
+
+@pytest.mark.parametrize(
+    ("live", "refused", "kept"),
+    [
+        ((A, with_uid(pool(name="0", addresses="198.18.1.200/32"))), "0", "a"),
+        ((A, with_uid(pool(name="z", addresses="198.18.1.200/32"))), "z", "a"),
+        ((with_uid(pool(addresses="198.18.1.0-198.18.2.9")), B), "a", "b"),
+        ((A, with_uid(pool(name="b", addresses="198.18.1.200-198.18.2.255"))), "b", "a"),
+    ],
+    ids=["new pool that sorts first", "new pool that sorts last", "first pool grows", "second pool grows"],
+)
+def test_an_overlap_names_the_pool_whose_change_renumbers_no_service(live, refused, kept):
+    error = started(stored(A, B, ALL), *live, ALL, using="198.18.1.200").update_reading().found.error
+    assert error.startswith(f"IPAddressPool {refused}: spec.addresses[0]")
+    assert f"change the pool {refused}, and leave {kept} as it is" in error
+
+
+@pytest.mark.parametrize("new", ["0", "z"])
+def test_an_overlap_with_a_copy_says_how_to_finish_a_rename(new):
+    live = (A, with_uid(pool(name=new)), ALL)
+    error = started(stored(A, ALL), *live, using="198.18.1.200").update_reading().found.error
+    assert f"change or delete the pool {new}; to rename a instead, add {new} to its advertisements" in error
+
+
+@pytest.mark.parametrize("copy", [stored(A, B, ALL), None], ids=["both have changed", "no history"])
+def test_an_overlap_names_no_pool_without_evidence(copy):
+    both = (with_uid(pool(name=name, addresses="198.18.1.0-198.18.2.255")) for name in "ab")
+    error = started(copy, *both, ALL).update_reading().found.error
+    assert "change the pool whose Services have none of the shared addresses" in error
 
 
 def test_valid_live_objects_count_at_the_start_and_afterwards():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from speaker.status import ApiStatus, SecretStatus, Unready
+from speaker.status import ApiStatus, ConfigStatus, SecretStatus, Unready
 from tests.clusters import snapshot
 from tests.edits import edited
 from tests.recorded import recorded
@@ -71,6 +71,23 @@ def test_a_node_that_boots_in_maintenance_is_no_fault_but_is_waited_for():
     assert told(cluster(booting)) == [("warning", "StartedWithoutApi", "n3")]
     assert told(cluster(booting, LABELLED)) == [("note", "StartedWithoutApi", "n3")]
     assert obstacle(goals.healthy(), cluster(booting, LABELLED))
+
+
+def test_a_node_in_maintenance_keeps_its_warnings_while_it_announces_an_address():
+    cut_off = status("n3", api=ApiStatus(False, "refused", "noAnswer"))
+    assert overview(spared(cut_off)).verdict == "well"
+    assert overview(spared(cut_off, owned(A, "n3", (WEB,)))).verdict == "atRisk"
+
+
+def test_a_cordon_stays_a_maintenance_while_another_speaker_has_no_pod():
+    known = edited(OFF, CORDONED, HEEDED, {"speakers node=n1 pod": None})
+    assert known.in_maintenance() == {"n3"}
+
+
+def test_a_refused_change_puts_clients_at_no_risk_but_hides_no_death():
+    refused = status("n1,n2", config=ConfigStatus(True, True, "overlap", ("default",)))
+    assert overview(cluster(refused)).summary.startswith("Clients are served, but a change")
+    assert overview(edited(OFF, refused)).summary.startswith("Clients are at risk")
 
 
 BACKUP = routed(A, ("n1", "n2", "n3")) | status("n1,n2,n3", routed_versions=(4,))
