@@ -1,11 +1,11 @@
 """Entry point of `vipring` and `kubectl vipring`.
 
-Speaker, controller and reporter are dispatched without importing typer and rich, which they never need. `status` is
-dispatched without importing the other commands, so that it finishes within a second.
+Speaker, controller and reporter are dispatched without importing typer and rich, which they never need.
 """
 
 from __future__ import annotations
 
+import atexit
 import errno
 import gc
 import os
@@ -21,16 +21,8 @@ def main() -> None:
 
         entry.leave_out_uvicorn_cli()
         sys.exit(getattr(entry, argv[0])(argv[1:]))
-    # Pause garbage collection during the imports. It finds nothing there, yet takes a tenth of a short command's time.
-    gc.disable()
-    from vipring.group import command_first
-
-    if command_first(argv)[:1] == ["status"]:
-        from vipring.status.command import app
-    else:
-        from vipring.cli import app
-    gc.freeze()
-    gc.enable()
+    _collect_garbage_rarely()
+    from vipring.cli import app
 
     try:
         try:
@@ -58,6 +50,7 @@ def complete() -> None:
     os.environ.update(
         _VIPRING_COMPLETE="complete_bash", COMP_WORDS=shlex.join(words), COMP_CWORD=str(len(words) - 1)
     )
+    _collect_garbage_rarely()
     from vipring.cli import app
     from vipring.terminal import escape_output
 
@@ -67,6 +60,15 @@ def complete() -> None:
     finally:
         # End with ":0", the default directive of kubectl's completion protocol: offer file names if nothing matches.
         sys.stdout.write(":0\n")
+
+
+def _collect_garbage_rarely() -> None:
+    """Let the garbage collector wait for 10,000 new objects, where its default is 700, and skip its run at the exit.
+
+    A command keeps nearly all that it imports and reads, so scanning that again and again finds nothing.
+    """
+    gc.set_threshold(10_000)
+    atexit.register(gc.freeze)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,7 @@
-"""Adds kubectl's conventions: -h, -o for commands with --json, flags before the command, and help in sections."""
+"""Adds kubectl's conventions: -h, -o for commands with --json, flags before the command, and help in sections.
+
+A command's module is imported only when the command is typed.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +11,7 @@ from functools import partial
 from typing import Annotated, Any, Final, NamedTuple
 
 import typer
-from typer.core import TyperGroup
+from typer.core import TyperCommand, TyperGroup
 from typing_extensions import override
 
 from cluster.text import quoted
@@ -96,6 +99,35 @@ def _candidates(completer: Completer, context: typer.Context, typed: str) -> lis
     ]
 
 
+class Definition(NamedTuple):
+    """A command's function, and the end of its help page."""
+
+    function: Callable[..., None]
+    epilog: str | None
+
+
+class Deferred(TyperCommand):
+    """Stands for a command in the list of commands. Its callback imports the command, and returns its `Definition`."""
+
+    def load(self) -> Any:
+        """Import and build the command."""
+        assert self.callback is not None
+        definition: Definition = self.callback()
+        holder = typer.Typer(add_completion=False, rich_markup_mode=None)
+        holder.command(
+            self.name,
+            short_help=self.short_help,
+            rich_help_panel=self.rich_help_panel,
+            hidden=self.hidden,
+            epilog=definition.epilog,
+        )(definition.function)
+        return typer.main.get_command(holder)
+
+    @override
+    def make_context(self, info_name: str | None, args: list[str], parent: Any = None, **extra: Any) -> Any:
+        return parent.command.loaded(self.name).make_context(info_name, args, parent, **extra)
+
+
 class Group(TyperGroup):
     """The root of a command line. Every command with the parameter `as_json` gets -o.
 
@@ -105,23 +137,30 @@ class Group(TyperGroup):
     def __init__(self, **settings: Any) -> None:
         super().__init__(**settings)
         self.context_settings = {"help_option_names": ["-h", "--help"]}
-        output = _output_option()
+        self._output = _output_option()
+        self._ignored = [_ignored(each) for each in self.params if each.opts[0] in _GLOBAL_FLAGS]
+        self.params.insert(0, self._output)
+        for command in (self, *self.commands.values()):
+            self._add_conventions(command)
+
+    def loaded(self, name: str) -> Any:
+        """Return a command with its parameters, which a `Deferred` one lacks."""
+        command = self.commands[name]
+        return self._add_conventions(command.load()) if isinstance(command, Deferred) else command
+
+    def _add_conventions(self, command: Any) -> Any:
+        if command.name in _WITHOUT_CLUSTER:
+            command.params += self._ignored
+        names = [parameter.name for parameter in command.params]
+        if "as_json" in names:
+            command.params.insert(names.index("as_json"), self._output)
         completers = {"output": lambda _: FORMATS, **self.completers()}
-        ignored = [_ignored(parameter) for parameter in self.params if parameter.opts[0] in _GLOBAL_FLAGS]
-        self.params.insert(0, output)
-        for command in self.commands.values():
-            if command.name in _WITHOUT_CLUSTER:
-                command.params += ignored
-            names = [parameter.name for parameter in command.params]
-            if "as_json" in names:
-                command.params.insert(names.index("as_json"), output)
-        for parameter in (
-            parameter for command in (self, *self.commands.values()) for parameter in command.params
-        ):
+        for parameter in command.params:
             # Completers are keyed by an option's flag without dashes, or by an argument's name.
             if completer := completers.get(parameter.opts[0].lstrip("-")):
                 # typer has already built the parameters, so install the completer by patching each instance.
-                parameter.shell_complete = partial(_candidates, completer)  # type: ignore[method-assign,assignment]
+                parameter.shell_complete = partial(_candidates, completer)
+        return command
 
     def completers(self) -> Mapping[str, Completer]:
         """Return the shell completers, keyed by long flag without dashes or by argument name."""

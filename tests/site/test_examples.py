@@ -33,7 +33,7 @@ from tests.chart.helm import CHART, VALUES, Helm, are_values
 from tests.contract.kubectl import Kubectl
 from tests.namespaces import in_user_namespace
 from tests.unit.pages import PAGES, ROOT, name
-from tools.generate.commands import PARSERS, ROOT_COMMAND
+from tools.generate.commands import COMMANDS, PARSERS, ROOT_COMMAND
 from vipring.cli import app
 
 ELSEWHERE = {
@@ -128,7 +128,7 @@ def calls(program: str, blocks: Sequence[Block] = (*BLOCKS, *INLINED)) -> list:
 def flags_of(command: str | None = None) -> set[str]:
     if command in PARSERS:
         return set(re.findall(r"(?<![\w-])--?[\w-]+", PARSERS[command]().format_usage()))
-    found = ROOT_COMMAND.commands[command] if command else ROOT_COMMAND
+    found = COMMANDS[command] if command else ROOT_COMMAND
     return {"--help", *(flag for each in found.params for flag in (*each.opts, *each.secondary_opts))}
 
 
@@ -161,7 +161,7 @@ def test_vipring_takes_the_arguments(called: list[list[str]]) -> None:
         if command in PARSERS:
             PARSERS[command]().parse_args(arguments)
         else:
-            ROOT_COMMAND.commands[command].make_context(command, arguments).close()
+            COMMANDS[command].make_context(command, arguments).close()
 
 
 @pytest.mark.parametrize("called", calls("vipring", INLINED))

@@ -12,7 +12,7 @@ from typing import Final, cast
 import typer
 from typer.core import TyperCommand, TyperOption
 
-from tools.generate.commands import PARSERS, ROOT_COMMAND
+from tools.generate.commands import COMMANDS, PARSERS
 
 SHARED_BY: Final = 3
 """A flag that so many commands describe alike is explained only once."""
@@ -101,9 +101,7 @@ def text() -> str:
         "[The command line](commands.md) explains what the commands have in common.",
     ]
     groups: dict[str, list[str]] = {}
-    commands = {
-        name: cast("TyperCommand", each) for name, each in ROOT_COMMAND.commands.items() if not each.hidden
-    }
+    commands = {name: cast("TyperCommand", each) for name, each in COMMANDS.items() if not each.hidden}
     shared = _shared_rows(commands)
     for name, command in commands.items():
         groups.setdefault(command.rich_help_panel or "commands", []).extend(_section(name, command, shared))

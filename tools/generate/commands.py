@@ -1,5 +1,7 @@
 """The parsers of all commands."""
 
+from typing import cast
+
 import typer
 
 from chaos.__main__ import chaos_parser
@@ -7,6 +9,7 @@ from chaos.demo import demo_parser
 from chaos.lab.__main__ import lab_parser
 from vipring.cli import app
 from vipring.daemon.flags import controller_parser, reporter_parser, speaker_parser
+from vipring.group import Group
 
 PARSERS = {
     "demo": demo_parser,
@@ -17,4 +20,6 @@ PARSERS = {
     "reporter": reporter_parser,
 }
 """These commands pass their arguments on to argparse."""
-ROOT_COMMAND = typer.main.get_group(app)
+ROOT_COMMAND = cast("Group", typer.main.get_group(app))
+COMMANDS = {name: ROOT_COMMAND.loaded(name) for name in ROOT_COMMAND.commands}
+"""All commands, with their parameters."""

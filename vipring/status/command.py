@@ -6,7 +6,6 @@ from typing import Annotated, Final
 
 import typer
 
-from vipring.group import Group
 from vipring.kube.client import Where
 from vipring.terminal import (
     Context,
@@ -15,7 +14,6 @@ from vipring.terminal import (
     Kubeconfig,
     Namespace,
     duration_option,
-    escape_output,
     examples,
     fail,
 )
@@ -31,12 +29,6 @@ EXAMPLES: Final = examples(
 )
 
 
-app = typer.Typer(cls=Group, add_completion=False, rich_markup_mode=None, pretty_exceptions_enable=False)
-"""A typer app with only `status`, which starts faster because it does not import the other commands."""
-app.callback()(escape_output)
-
-
-@app.command(epilog=EXAMPLES)
 def status(
     wait: Annotated[
         bool, typer.Option("--wait", help="Wait until everything has started and is healthy.")

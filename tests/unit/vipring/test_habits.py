@@ -232,3 +232,19 @@ def test_services_nodes_and_contexts_are_completed(tmp_path):
         environment = os.environ | {"KUBECONFIG": api.kubeconfig}
         assert subprocess.check_output(command, env=environment, text=True) == "shop/web\n:0\n"
     assert "_VIPRING_COMPLETE=complete_bash" in run("completion", "bash").stdout
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(
+    ("entry", "words", "commands"),
+    [("main", ["--help"], []), ("complete", [""], []), ("main", ["-n", "edge", "doctor", "-h"], ["doctor"])],
+)
+def test_only_the_typed_command_is_imported(entry, words, commands):
+    script = (
+        "import atexit, sys; atexit.register(lambda: print(*sys.modules, file=sys.stderr))\n"
+        f"from vipring.__main__ import {entry}; {entry}()"
+    )
+    done = subprocess.run([sys.executable, "-c", script, *words], capture_output=True, text=True, check=True)
+    assert "doctor" in done.stdout
+    assert re.findall(r"\bvipring\.(\w+)\.command\b", done.stderr) == commands
+    assert commands or "httpx2" not in done.stderr.split()

@@ -57,7 +57,8 @@ RUN_EACH = """
 import functools, json, os, sys, traceback
 import typer, vipring.cli, vipring.ui.run
 typer.main.get_command = functools.cache(typer.main.get_command)
-typer.main.get_command(vipring.cli.app)
+root = typer.main.get_command(vipring.cli.app)
+root.commands = {name: root.loaded(name) for name in root.commands}
 from vipring.__main__ import main
 for number, words in enumerate(json.loads(sys.argv[2])):
     if os.fork() == 0:
