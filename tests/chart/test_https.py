@@ -115,7 +115,13 @@ SCRAPE = {"prometheus.io/scrape": "true"}
         ({"prometheus": MONITOR}, False),
         ({"prometheus": {"plainMetrics": True}}, True),
         ({"prometheus": {"scrapeAnnotations": True}}, True),
-        ({"speaker": {"podAnnotations": SCRAPE}}, True),
+        (
+            {
+                "speaker": {"podAnnotations": SCRAPE},
+                "prometheus": {"plainMetrics": False, "secureMetricsPort": 0},
+            },
+            False,
+        ),
         ({"prometheus": MONITOR, "rbac": {"create": False}}, True),
         ({"prometheus": MONITOR | {"plainMetrics": False}, "rbac": {"create": False}}, False),
         ({"prometheus": {"scrapeAnnotations": True, "plainMetrics": False, "secureMetricsPort": 0}}, False),
@@ -126,6 +132,12 @@ def test_the_metrics_are_open_only_on_request(helm, values, is_open):
     found = helm.render(values | {"reporter": {"enabled": True}})
     for part in PARTS:
         assert served(found, part) == flags.ProcessOptions(open_metrics=is_open)
+
+
+@pytest.mark.parametrize("annotated", ["speaker", "controller"])
+def test_a_scrape_annotation_opens_only_its_own_pods(helm, annotated):
+    found = helm.render({annotated: {"podAnnotations": SCRAPE}, "reporter": {"enabled": True}})
+    assert [part for part in PARTS if served(found, part).open_metrics] == [annotated]
 
 
 def test_annotations_for_https_open_nothing(helm, metallb):

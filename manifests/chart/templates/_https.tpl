@@ -12,7 +12,7 @@
 - --metrics-cert-dir=/etc/metrics
 {{- end }}
 {{- end }}
-{{- with include "vipring.metrics.flag" (first .) }}
+{{- with include "vipring.metrics.flag" . }}
 - {{ . }}
 {{- end }}
 {{- end -}}

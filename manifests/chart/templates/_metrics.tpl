@@ -1,7 +1,7 @@
 {{/* Who may read /metrics on the HTTP port (docs/decisions/133-login.md). */}}
 
 {{/*
-Takes the values, whose secureMetricsPort is settled. Sets prometheus.plainMetrics to true if the user has asked for metrics without a login,
+Takes the values, whose secureMetricsPort is settled. Sets prometheus.plainMetrics to true if the user has asked for all metrics without a login,
 to false if they are off that port, and otherwise to "login".
 */}}
 {{- define "vipring.metrics.settle" -}}
@@ -10,10 +10,6 @@ to false if they are off that port, and otherwise to "login".
 {{- if kindIs "invalid" $plain -}}
   {{- $monitored := or $prometheus.podMonitor.enabled $prometheus.serviceMonitor.enabled -}}
   {{- $asked := or $prometheus.scrapeAnnotations (and $monitored (not .rbac.create)) -}}
-  {{- range list .speaker.podAnnotations .controller.podAnnotations .reporter.podAnnotations -}}
-    {{- $byHTTPS := and $prometheus.secureMetricsPort (eq (toString (get . "prometheus.io/scheme")) "https") -}}
-    {{- if and (eq (toString (get . "prometheus.io/scrape")) "true") (not $byHTTPS) }}{{ $asked = true }}{{ end -}}
-  {{- end -}}
   {{- $plain = $asked | default "login" -}}
 {{- else if not (or $plain $prometheus.secureMetricsPort) -}}
   {{- $plain = "login" -}}
@@ -21,17 +17,23 @@ to false if they are off that port, and otherwise to "login".
 {{- $_ := set $prometheus "plainMetrics" $plain -}}
 {{- end -}}
 
-{{/* The processes' flag. It is empty where the metrics need a login. */}}
+{{/* (list $ PART): that process's flag. It is empty where the metrics need a login. A scrape annotation opens only its own Pods. */}}
 {{- define "vipring.metrics.flag" -}}
-{{- $plain := toString (include "vipring.values" . | fromJson).prometheus.plainMetrics -}}
-{{- if and (ne $plain "false") (include "vipring.metrics.inherited" .) -}}
+{{- $v := include "vipring.values" (first .) | fromJson -}}
+{{- $plain := toString $v.prometheus.plainMetrics -}}
+{{- $annotations := (index $v (last .)).podAnnotations -}}
+{{- $byHTTPS := and $v.prometheus.secureMetricsPort (eq (toString (get $annotations "prometheus.io/scheme")) "https") -}}
+{{- $annotated := and (eq (toString (get $annotations "prometheus.io/scrape")) "true") (not $byHTTPS) -}}
+{{- if and (ne $plain "false") (include "vipring.metrics.inherited" (first .)) -}}
 --plain-metrics
+{{- else if and (eq $plain "login") $annotated (kindIs "invalid" ((first .).Values.prometheus).plainMetrics) -}}
+--plain-metrics=true
 {{- else if ne $plain "login" -}}
 --plain-metrics={{ $plain }}
 {{- end -}}
 {{- end -}}
 
-{{/* Not empty if anybody can read the metrics. */}}
+{{/* (list $ PART): not empty if anybody can read that process's metrics. */}}
 {{- define "vipring.metrics.open" -}}
 {{- if has (include "vipring.metrics.flag" .) (list "--plain-metrics" "--plain-metrics=true") }}true{{ end -}}
 {{- end -}}

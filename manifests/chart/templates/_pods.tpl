@@ -22,7 +22,7 @@
 {{- $annotations := $part.podAnnotations -}}
 {{- if $v.prometheus.scrapeAnnotations }}{{ $_ := set $annotations "prometheus.io/scrape" "true" }}{{ end -}}
 {{- if hasKey $annotations "prometheus.io/scrape" -}}
-  {{- if include "vipring.metrics.open" (first .) -}}
+  {{- if include "vipring.metrics.open" . -}}
     {{- $_ := set (unset $annotations "prometheus.io/scheme") "prometheus.io/port" (toString $v.prometheus.metricsPort) -}}
   {{- else if $v.prometheus.secureMetricsPort -}}
     {{- $_ := set (set $annotations "prometheus.io/scheme" "https") "prometheus.io/port" (toString $v.prometheus.secureMetricsPort) -}}

@@ -59,7 +59,7 @@ metadata:
     {{- end }}
   {{- /* Annotations cannot give Prometheus a login, so they name only a port that needs none. */}}
   {{- $scrape := dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString $prometheus.metricsPort) }}
-  {{- with merge (dict) $own.annotations (include "vipring.metrics.open" $ | empty | ternary dict $scrape) }}
+  {{- with merge (dict) $own.annotations (include "vipring.metrics.open" (list $ $part) | empty | ternary dict $scrape) }}
   annotations: {{- toYaml . | nindent 4 }}
   {{- end }}
 spec:
