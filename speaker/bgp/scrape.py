@@ -35,6 +35,8 @@ _ANNOUNCED: Final = re.compile(
     r'^metallb_speaker_announced\{[^}\n]*protocol="bgp",service="([^"\n]+)"\} 1', re.MULTILINE
 )
 _LONGEST_PAGE: Final = 16 * 2**20
+_FILTER: Final = b"--status-from"
+"""Only the message of a 403 tells that this flag has caused it, and not the login."""
 
 
 class _Reported(Object, frozen=True):
@@ -61,7 +63,8 @@ class SessionScraper:
     """Scrapes other speakers on their HTTP `port`, and logs in with the UIDs of their Pods in `namespace`.
 
     `pods_on` returns the watched speaker Pods of a node. `silent` has the nodes whose sessions the last scrape did not
-    get, and `refused` those of them whose speaker denied the request.
+    get. `refused` has those of them whose speaker denied the request. If its --status-from did that, and the
+    ServiceBGPStatus objects were read instead, the node is in `filtered` too.
     """
 
     def __init__(
@@ -73,6 +76,7 @@ class SessionScraper:
         self.port = port
         self.silent: list[str] = []
         self.refused: list[str] = []
+        self.filtered: list[str] = []
         self._without_metrics: set[str] = set()
         self._listed_uids: dict[str, list[str]] = {}
 
@@ -85,6 +89,7 @@ class SessionScraper:
         """
         self.silent = []
         self.refused = []
+        self.filtered = []
         self._without_metrics = set()
         nodes = list(hosts)
         if not all(map(self._pods_on, nodes)):
@@ -144,12 +149,15 @@ class SessionScraper:
         async with http.stream("GET", url, headers={"Accept-Encoding": "identity"}) as response:
             if response.status_code == httpx2.codes.NOT_FOUND:
                 return None
-            if response.status_code == httpx2.codes.FORBIDDEN:
+            if is_refused := response.status_code == httpx2.codes.FORBIDDEN:
                 self.refused.append(node)
-            async for chunk in response.raise_for_status().aiter_raw():
+            async for chunk in response.aiter_raw():
                 page += chunk
                 if len(page) > _LONGEST_PAGE:
                     raise httpx2.DecodingError(f"{path} is too long")
+        if is_refused and _FILTER in page:
+            self.filtered.append(node)
+        response.raise_for_status()
         return bytes(page)
 
     async def _reported(self, nodes: Sequence[str]) -> list[OtherSession]:
@@ -165,6 +173,7 @@ class SessionScraper:
                 BGP_STATUS.path(self._namespace), _Reported, label_selector=selector
             )
         except ClusterError:
+            self.filtered = [node for node in self.filtered if node not in nodes]
             return []
         return [
             OtherSession(

@@ -11,6 +11,7 @@ from prometheus_client import Gauge, generate_latest
 
 from announcer.bgp.session import State
 from cluster.config.resources.statuses import BgpStatus
+from cluster.errors import ClusterError
 from cluster.objects import Node, NodeAddress, NodeStatus, ObjectMeta, Pod
 from election.order import Order
 from speaker.bgp import startup
@@ -181,6 +182,9 @@ class Others:
     def __init__(self):
         self.silent = []
         self.refused = []
+        self.filtered = []
+        self.port = 7472
+        self.config = SimpleNamespace(bgp_error=None, source="resources")
         self.asked = []
         self.send, self.receive = anyio.create_memory_object_stream()
 
@@ -202,9 +206,8 @@ async def started(monkeypatch):
     made = decider(peer(RACK))
     made.set_members(["n1"], "memberDead")
     made.take(1.0)
-    state = SimpleNamespace(
-        decider=made, config=SimpleNamespace(bgp_error=None), why_not_ready=lambda: None, peers=pods
-    )
+    others = Others()
+    state = SimpleNamespace(decider=made, config=others.config, why_not_ready=lambda: None, peers=pods)
     router = SimpleNamespace(
         config=PEER,
         state=State.ACTIVE,
@@ -212,7 +215,6 @@ async def started(monkeypatch):
         last_error="connection refused",
         last_fault="connectionRefused",
     )
-    others = Others()
     with others.send, others.receive:
         yield StartupCheck(state, lambda: {ROUTER: router}, skip=False), router, others
 
@@ -239,15 +241,56 @@ async def test_a_router_that_is_down_for_everybody_blocks_nothing(started):
     assert check.why_not_ready() is None
 
 
-async def test_a_refusal_does_not_pass_the_check(started):
+@pytest.mark.parametrize(("source", "filtered"), [("resources", []), ("configmap", ["n2"])])
+async def test_a_refusal_does_not_pass_the_check(started, source, filtered):
     check, _, others = started
+    others.config.source = source
     others.refused = ["n2"]
+    others.filtered = filtered
     async with anyio.create_task_group() as tasks:
         tasks.start_soon(check.run, others)
         for _ in range(4):
             await others.send.send(None)
         assert "the speakers on n2 refuse to show their sessions" in sentence(check.why_not_ready())
         tasks.cancel_scope.cancel()
+
+
+async def test_the_status_objects_stand_in_for_a_speaker_whose_status_from_refuses(started):
+    check, _, others = started
+    others.refused = others.filtered = ["n2"]
+    async with anyio.create_task_group() as tasks:
+        tasks.start_soon(check.run, others)
+        for _ in range(2):
+            await others.send.send(None)
+    assert check.why_not_ready() is None
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(
+    ("status_from", "is_listed", "filtered"), [((), True, ["n2"]), ((), False, []), (None, True, [])]
+)
+async def test_a_scrape_tells_status_from_and_a_wrong_login_apart(
+    monkeypatch, status_from, is_listed, filtered
+):
+    async def list_page(*_arguments, **_options):
+        if not is_listed:
+            raise ClusterError("no answer")
+        return SimpleNamespace(items=[])
+
+    async def status(_params):
+        return b"{}"
+
+    monkeypatch.setattr("vipring.daemon.login.is_own", lambda *_: False)
+    login = Login(pod_uid="of-n2", trusts_local=False, status_from=status_from)
+    async with served(replace(pages(None), login=login, status=status, serves_metrics=False)) as client:
+        scraper = SessionScraper(
+            SimpleNamespace(list_page=list_page),
+            namespace="lb",
+            port=client.base_url.port,
+            pods_on=lambda _: [Pod()],
+        )
+        assert await scraper.scrape_until({"n2": "127.0.0.1"}, bool) is None
+    assert (scraper.refused, scraper.filtered) == (["n2"], filtered)
 
 
 @pytest.mark.system
