@@ -39,17 +39,15 @@ async def gather(
         left_out |= skipped
         left_out |= await run_reads(log_reads, LOG_WAIT_S, progress)
     objects = sorted(map(reduced, reader.objects), key=lambda tree: (tree["kind"], tree["metadata"]["name"]))
-    objects = objects_without_keys(objects)
     state = msgspec.to_builtins([snapshot_without_keys(_without_logins(snapshot)), journals, left_out])
-    without = Censor(
-        secrets_of(reader.objects), {*names_in(state), *(tree["metadata"]["name"] for tree in objects)}
-    )
+    names = {*names_in(state), *(tree["metadata"]["name"] for tree in objects)}
+    without = Censor(secrets_of(reader.objects), names)
     redacted = without(state)
     return Bundle(
         written_by=__version__,
         snapshot=msgspec.convert(redacted[0], Snapshot),
         journals=msgspec.convert(redacted[1], Journals),
-        objects=without(objects),
+        objects=without(objects_without_keys(objects, names)),
         logs={name: without(text).splitlines() for name, text in sorted(reader.logs.items())},
         left_out=dict(sorted(redacted[2].items())),
     )

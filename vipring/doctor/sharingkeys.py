@@ -5,35 +5,62 @@ Whoever knows a key can put a Service on its address. A hash would not protect i
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Sequence
+from typing import Any, Final
 
 from msgspec.structs import replace
 
 from cluster.annotations import KEYS, SHARING_ANNOTATIONS
 from vipring.health.snapshot import Snapshot
-from vipring.kube.objects import Tree
+from vipring.kube.objects import Tree, at
+
+_LABELS: Final = ("labels", "matchLabels", "matchExpressions")
+"""The fields whose strings can be the values of labels."""
 
 
-def objects_without_keys(objects: Iterable[Tree]) -> list[Tree]:
-    """Number the keys in objects that `reduced` has returned.
+def objects_without_keys(objects: Sequence[Tree], shown: Collection[str]) -> list[Tree]:
+    """Number the keys in objects that `reduced` has returned. `shown` are names that the bundle has in any case.
 
     The value of an annotation that vipring does not know counts as a key, because its name may be misspelt.
+    A key is also numbered in labels and their selectors, unless it is in `shown`: the number would then give it away.
     """
     numbers: dict[str, int] = {}
+    keys = {
+        value
+        for tree in objects
+        for place in ("annotations", "labels")
+        for name, value in at(tree, "metadata", place).items()
+        if value and name in SHARING_ANNOTATIONS
+    }
+    unshown = keys.difference(shown)
 
-    def hidden(name: str, value: str) -> str:
-        if not value or (name in KEYS and name not in SHARING_ANNOTATIONS):
-            return value
+    def numbered(value: str) -> str:
         return f"(hidden value {numbers.setdefault(value, len(numbers) + 1)})"
+
+    def is_key(kind: str, name: str) -> bool:
+        return name in SHARING_ANNOTATIONS or (kind == "Service" and name not in KEYS)
+
+    def without_keys(value: Any, name: str, *, in_labels: bool) -> Any:
+        if isinstance(value, dict):
+            return {
+                field: without_keys(inner, field, in_labels=in_labels or field in _LABELS)
+                for field, inner in value.items()
+            }
+        if isinstance(value, list):
+            return [without_keys(inner, name, in_labels=in_labels) for inner in value]
+        if in_labels and value in (keys if name in SHARING_ANNOTATIONS else unshown):
+            return numbered(value)
+        return value
 
     found = []
     for tree in objects:
         metadata = tree["metadata"]
         annotations = {
-            name: hidden(name, value) if tree["kind"] == "Service" or name in SHARING_ANNOTATIONS else value
+            name: numbered(value) if value and is_key(tree["kind"], name) else value
             for name, value in metadata["annotations"].items()
         }
-        found.append(tree | {"metadata": metadata | {"annotations": annotations}})
+        annotated = tree | {"metadata": metadata | {"annotations": annotations}}
+        found.append(without_keys(annotated, "", in_labels=False))
     return found
 
 

@@ -13,6 +13,7 @@ from tests.released.exits import BUNDLE
 from tests.unit.vipring.fakeapi import PODS, fake_api
 from vipring.cli import app
 from vipring.doctor.gather import LOG_LINES, gather
+from vipring.doctor.sharingkeys import objects_without_keys
 from vipring.health import bundle
 from vipring.health.collecting.objects import service_facts
 from vipring.health.snapshot import PodFacts, Snapshot, Speaker
@@ -243,6 +244,25 @@ def test_sharing_keys_become_numbers_that_are_equal_for_equal_keys(tmp_path):
         ["(hidden value 1)"],
     ]
     assert [service.sharing for service in report.snapshot.services] == ["group 1", "group 1", "group 2", ""]
+
+
+def test_a_sharing_key_is_numbered_in_labels_and_selectors_unless_that_gives_it_away():
+    sharing = "metallb.io/allow-shared-ip"
+
+    def objects(key, misplaced, name):
+        selectors = [{"matchLabels": {"group": key}, "matchExpressions": [{"values": [key, "other"]}]}]
+        services = (
+            {"annotations": {sharing: key}, "labels": {"group": key, "tier": "front"}},
+            {"annotations": {}, "labels": {sharing: misplaced}},
+            {"annotations": {sharing: name}, "labels": {"app": "dns"}},
+        )
+        return [
+            *({"kind": "Service", "metadata": metadata} for metadata in services),
+            {"kind": "IPAddressPool", "metadata": {"annotations": {}}, "spec": {"selectors": selectors}},
+        ]
+
+    found = objects_without_keys(objects(SECRET, "web", "dns"), shown={"web", "dns"})
+    assert found == objects(*(f"(hidden value {number})" for number in (1, 2, 3)))
 
 
 @pytest.mark.parametrize("form", [str, lambda text: json.dumps({"error": text, "level": "warn"})])
