@@ -25,6 +25,11 @@ INGRESS_BACKENDS: Final = "Services behind an Ingress"
 INGRESS_CONTROLLERS: Final = "ingress controllers"
 CERTIFICATE: Final = "the API server's certificate"
 """STRICT_ARP to CERTIFICATE are the names under which `doctor` reports checks that it could not run."""
+_GET_RIGHTS: Final = "run doctor as a user who may read these objects, or make this check by hand"
+_READ_CERTIFICATE: Final = (
+    "use a kubeconfig that connects to an API server directly and verifies its certificate, "
+    "or check by hand that the certificate has the API servers' address"
+)
 _RIVAL_CAUSES: Final = {
     CILIUM: "any pool of Cilium, even a disabled one, makes Cilium remove other addresses from Services without a class"
 }
@@ -66,7 +71,8 @@ def _unchecked(snapshot: Snapshot, seen: Inspection) -> Iterator[Finding]:
         yield not_checked(STRICT_ARP, why, "if kube-proxy runs in IPVS mode, check that strictARP is true")
     for why, checks in grouped((why, check) for check, why in unchecked.items()):
         needed = any(_is_needed(check, seen) for check in checks)
-        yield not_checked(", ".join(checks), why, severity="warning" if needed else "note")
+        remedy = _READ_CERTIFICATE if list(checks) == [CERTIFICATE] else _GET_RIGHTS
+        yield not_checked(", ".join(checks), why, remedy, severity="warning" if needed else "note")
 
 
 def _is_needed(check: str, seen: Inspection) -> bool:
@@ -80,7 +86,7 @@ def _is_needed(check: str, seen: Inspection) -> bool:
 def not_checked(
     what: str,
     why: str,
-    remedy: str = "run doctor as a user who may read these objects, or make this check by hand",
+    remedy: str = _GET_RIGHTS,
     *,
     severity: Severity = "note",
 ) -> Finding:

@@ -218,6 +218,14 @@ def test_a_planned_address_passes_only_if_everything_was_checked(seen, in_use):
     assert (verdict(), verdict(planned_api_address=PLANNED)) == (in_use, "unknown")
 
 
+def test_no_right_is_advised_for_a_certificate_that_could_not_be_read():
+    seen = Inspection(before_install=True, planned_api_address=PLANNED, unchecked={CERTIFICATE: "a proxy"})
+    (found,) = (
+        each for each in overview(replace(PLAIN, inspection=seen)).findings if each.object == CERTIFICATE
+    )
+    assert "connects to an API server directly" in found.remedy
+
+
 def test_before_an_installation_a_planned_address_needs_the_nodes():
     seen = Inspection(before_install=True, planned_api_address=PLANNED)
     known = replace(PLAIN, inspection=seen)
