@@ -69,7 +69,7 @@ class ControlPlane:
     ) -> None:
         free, etcd, peer = _free_ports(3)
         names = [address, _LOOPBACK, *(str(network[1]) for network in service_networks)]
-        self._certificate = make_certificate(names, datetime.now(UTC))
+        self._certificate = make_certificate([*names, "kubernetes.default.svc"], datetime.now(UTC))
         self.directory = directory
         self.url = f"https://{address}:{port or free}"
         self.etcd_url = f"http://{_LOOPBACK}:{etcd}"
