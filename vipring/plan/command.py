@@ -5,7 +5,7 @@ from __future__ import annotations
 import gc
 import sys
 from collections.abc import Awaitable, Callable, Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, nullcontext
 from enum import StrEnum
 from functools import cache, partial
 from pathlib import Path
@@ -41,6 +41,9 @@ from vipring.plan.unannounced import Observed, observed
 from vipring.terminal import Context, Json, Kubeconfig, console, examples, fail, print_json, tell
 
 T = TypeVar("T")
+
+MOST_BYTES: Final = 512 * 2**20
+"""The largest file that is read. Parsing takes several times its size in memory."""
 
 PLAN_EXAMPLES: Final = examples(
     "vipring plan --live",
@@ -370,7 +373,11 @@ def _files(name: str) -> list[str]:
 
 def _text(name: str) -> str:
     try:
-        return text_of(sys.stdin.buffer.read() if name == "-" else Path(name).read_bytes())
+        with nullcontext(sys.stdin.buffer) if name == "-" else Path(name).open("rb") as file:
+            data = file.read(MOST_BYTES + 1)
+        if len(data) > MOST_BYTES:
+            fail(f"{name}: is too large: a file may have at most {MOST_BYTES // 2**20} MiB", 2)
+        return text_of(data)
     except OSError as error:
         fail(f"{name}: {error.strerror}", 2)
     except ValueError as error:

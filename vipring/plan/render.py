@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import groupby
 from typing import Final
 
 from rich.console import Console
 
 from speaker.bgp.plan import RoutePlan
-from vipring.plan.planner import Allocation, Change, OwnerPlan, PlanResult
+from vipring.plan.planner import Allocation, Change, PlanResult
 from vipring.tables import FEW, conclude, print_table, say, shares_line, some, table
 
 _UNANNOUNCED: Final = {
@@ -104,8 +105,10 @@ def _allocations(console: Console, result: PlanResult) -> None:
     print_table(console, rows)
     console.print()
     rows = table("ADDRESS", "OWNER", "NEXT", "EXCLUDED")
-    for address, owner in result.owners.items():
-        rows.add_row(address, owner.node or "nobody", some(owner.ranking[1:], ",") or "-", _excluded(owner))
+    for excluded, owners in groupby(result.owners.items(), key=lambda item: item[1].excluded):
+        cell = _excluded(excluded)
+        for address, owner in owners:
+            rows.add_row(address, owner.node or "nobody", some(owner.ranking[1:], ",") or "-", cell)
     if result.owners or not result.routes:
         print_table(console, rows)
         if result.routes:
@@ -154,11 +157,11 @@ def _reason(allocation: Allocation) -> str:
     return "; ".join(word for word in (reason, lost, problem) if word) or "-"
 
 
-def _excluded(owner: OwnerPlan) -> str:
+def _excluded(excluded: Mapping[str, str]) -> str:
     """Format the nodes that cannot announce an address with their reasons. Many nodes are grouped by reason."""
-    if len(owner.excluded) <= FEW:
-        return "  ".join(f"{node} {reason}" for node, reason in sorted(owner.excluded.items())) or "-"
-    by_reason: dict[str, list[str]] = {reason: [] for reason in dict.fromkeys(owner.excluded.values())}
-    for node, reason in owner.excluded.items():
+    if len(excluded) <= FEW:
+        return "  ".join(f"{node} {reason}" for node, reason in sorted(excluded.items())) or "-"
+    by_reason: dict[str, list[str]] = {reason: [] for reason in dict.fromkeys(excluded.values())}
+    for node, reason in excluded.items():
         by_reason[reason].append(node)
     return "  ".join(f"{some(nodes, ',')} {reason}" for reason, nodes in by_reason.items())

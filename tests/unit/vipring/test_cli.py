@@ -416,6 +416,13 @@ def test_plan_takes_a_directory_and_says_that_nodes_are_missing(tmp_path: Path) 
     assert "no .yaml, .yml or .json file in it" in empty.stderr
 
 
+def test_plan_refuses_an_endless_file(monkeypatch) -> None:
+    monkeypatch.setattr("vipring.plan.command.MOST_BYTES", 2**20)
+    done = runner.invoke(app, ["plan", "-f", "/dev/zero"])
+    assert done.exit_code == 2
+    assert "/dev/zero: is too large: a file may have at most 1 MiB" in done.stderr
+
+
 @pytest.mark.system
 def test_a_password_in_the_url_is_not_repeated() -> None:
     with serving(b"") as url:
