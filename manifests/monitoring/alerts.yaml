@@ -18,10 +18,15 @@ groups:
       summary: The stored configuration is not in use.
       description: "Pods that do not use the stored configuration: {{ $value }}. `vipring plan --live` shows why."
       runbook: vipring help ConfigRefused
+  # A speaker that has started without the API server cannot know of its maintenance, so another one's report counts.
   - alert: MetalLBConfigNotLoaded
     expr: |-
       count by (job, namespace) (
         metallb_k8s_client_config_loaded_bool{job=~".+"} == 0 and metallb_k8s_client_config_loaded_bool offset 1m == 0
+        unless on (instance) (
+          vipring_speaker_ready
+          and on (namespace, node) label_join(last_over_time(vipring_node_state{maintenance="true"}[1m]), "node", "", "member")
+        )
       )
     labels: {severity: warning, finding: ConfigMissing}
     annotations:
@@ -217,6 +222,10 @@ groups:
       count by (namespace) (
         vipring_api_connected == 0 and vipring_api_connected offset 4m == 0
         unless on (instance) vipring_maintenance == 1
+        unless on (instance) (
+          vipring_speaker_ready
+          and on (namespace, node) label_join(last_over_time(vipring_node_state{maintenance="true"}[1m]), "node", "", "member")
+        )
       )
     for: 1m
     labels: {severity: warning, finding: ApiServerUnreachable}
@@ -243,8 +252,13 @@ groups:
         {{ range printf "topk(3, vipring_speaker_ready and on (instance) metallb_bfd_session_up{peer=%q} == 0)" $labels.peer
         | query | sortByLabel "node" }}{{ .Labels.node }} {{ end }}(`vipring peers` has the states).
       runbook: vipring help BfdDown
+  # A node in maintenance keeps the addresses that no other node can take, and their clients would fail.
   - alert: VipringKubeProxyRulesLost
-    expr: count by (namespace) (vipring_kube_proxy_rules_lost == 1 unless on (instance) vipring_maintenance == 1)
+    expr: |-
+      count by (namespace) (
+        vipring_kube_proxy_rules_lost == 1
+        unless on (instance) (vipring_maintenance == 1 unless on (instance) metallb_speaker_announced{protocol="layer2"})
+      )
     for: 1m
     labels: {severity: critical, finding: KubeProxyRulesLost}
     annotations:

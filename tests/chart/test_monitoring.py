@@ -72,7 +72,7 @@ def test_the_alerts_have_metallbs_names_and_use_metrics_that_exist(helm: Helm) -
         r"`((?:metallb|vipring)_\w+)", (MANIFESTS.parent / "docs" / "reference/metrics.md").read_text()
     )
     used = set(re.findall(r"(?:metallb|vipring)_\w+", " ".join(found.values())))
-    assert len(used) == 8
+    assert len(used) == 10
     assert used <= set(exported)
 
 

@@ -26,6 +26,9 @@ DEAD, PLANNED = (f'vipring_moves_total{{cause="{cause}"}}' for cause in ("nodeDe
 NO_POLICY, NO_SPEAKERS, UNPUBLISHED = (
     f'vipring_reporter_obstacle{{code="{code}"}}' for code in ("policy", "noSpeakers", "cannotPublish")
 )
+ANNOUNCED, ADVERTISED = (
+    f'metallb_speaker_announced{{{VIP},protocol="{name}"}}' for name in ("layer2", "bgp")
+)
 CONFLICT = f"vipring_address_conflict{{{VIP}}}"
 NO_NODE, NO_POD = (
     f'vipring_service_unannounced{{{VIP},reason="{reason}"}}' for reason in ("noCandidate", "noReadyEndpoint")
@@ -67,6 +70,9 @@ HEALTHY = {
     "r2": REPORTER,
 }
 STARTING = {**dict.fromkeys((READY, LOADED, API, BGP, BFD), 0), MISSES: 1, LINKS: 1}
+UNINFORMED = {**dict.fromkeys((READY, LOADED, API, "vipring_maintenance"), 0), BGP: None, BFD: None}
+"""A speaker that has not reached the API server since it started, and so knows nothing of a maintenance."""
+RULES_LOST = {"vipring_kube_proxy_rules_lost": 1}
 DOWN = {"up": 0}
 GONE = {"up": None}
 ABSENT = (
@@ -74,6 +80,7 @@ ABSENT = (
     "The node is down, its speaker is down or gone, or Prometheus cannot reach it. Run `vipring status`.",
 )
 NODE_DOWN = ({"node": "n04"}, "Other nodes take its addresses over. `vipring timeline` shows the failover.")
+WITHOUT_RULES = ({}, "Nodes without the rules: 1, including n09 (restart kube-proxy there).")
 POOL_ALERTS = ("MetalLBAddressPoolExhausted", "MetalLBAddressPoolUsage75Percent")
 
 
@@ -120,6 +127,18 @@ def rolling_update(starting):
         yield seen_as(node, "absent", start - 0.5, start)
         yield Change(("n01",), {PLANNED: number + 1}, start)
     yield Change(("c1", "c2"), DOWN, 2, 3)
+
+
+def planned_reboot(booting, minutes):
+    """n04 is off for five minutes of its maintenance. Then its speaker has the values `booting` for some `minutes`."""
+    back = 10 + minutes
+    yield Change(("n04",), {"vipring_maintenance": 1}, 2, back + 1)
+    yield Change(("n04",), DOWN, 5, 10)
+    yield Change(("n04",), booting, 10, back)
+    yield Change(("r1", "r2"), {NO_QUORUM: 1}, 5, 11)
+    yield Change(NODES[4:], {MISSES: 1}, 5, 6)
+    for state, start, end in (("alive", 2, 5), ("absent", 5, 6), ("dead", 6, 10), ("alive", 10, back + 1)):
+        yield seen_as("n04", state, start, end, maintenance="true")
 
 
 CASES = {
@@ -177,6 +196,21 @@ CASES = {
             Change(("r1", "r2"), {NO_QUORUM: 1}, 12),
         ],
         quiet=("VipringNodeDown", "VipringSpeakerAbsent", "VipringLinkCheckFailed", "MetalLBBGPSessionDown"),
+    ),
+    "a planned reboot of five minutes": Case(
+        list(planned_reboot(STARTING | {"vipring_maintenance": 0}, 1)),
+        quiet=("VipringNodeDown", "VipringReporterCannotWork", "VipringSpeakerAbsent"),
+    ),
+    "a node boots in maintenance, and reaches the API server late": Case(
+        list(planned_reboot(UNINFORMED, 8)), quiet=("MetalLBConfigNotLoaded", "VipringApiServerUnreachable")
+    ),
+    "a node loses kube-proxy's rules in maintenance, and keeps only a backup route": Case(
+        [Change(("n09",), {"vipring_maintenance": 1, ADVERTISED: 1, **RULES_LOST})],
+        quiet=("VipringKubeProxyRulesLost",),
+    ),
+    "a node loses kube-proxy's rules in maintenance, but still owns an address": Case(
+        [Change(("n09",), {"vipring_maintenance": 1, ANNOUNCED: 1, **RULES_LOST})],
+        {"VipringKubeProxyRulesLost": WITHOUT_RULES},
     ),
     "mistakes that are corrected at once": Case(
         [
@@ -378,13 +412,7 @@ CASES = {
         },
     ),
     "a firewall's reload deletes kube-proxy's rules": Case(
-        [Change(("n09",), {"vipring_kube_proxy_rules_lost": 1})],
-        {
-            "VipringKubeProxyRulesLost": (
-                {},
-                "Nodes without the rules: 1, including n09 (restart kube-proxy there).",
-            )
-        },
+        [Change(("n09",), RULES_LOST)], {"VipringKubeProxyRulesLost": WITHOUT_RULES}
     ),
     "a kernel lacks what the relay needs": Case(
         [Change(("n09",), NO_RELAY, 0)],
