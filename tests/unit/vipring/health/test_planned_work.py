@@ -6,7 +6,7 @@ from speaker.status import ApiStatus, ConfigStatus, SecretStatus, Unready
 from tests.clusters import snapshot
 from tests.edits import edited
 from tests.recorded import recorded
-from tests.unit.vipring.health.changes import WEB, A, cluster, owned, routed, status, unready
+from tests.unit.vipring.health.changes import WEB, A, cluster, owned, routed, starting, status, unready
 from tests.unit.vipring.health.snapshots import ago, told
 from vipring.health.overview import overview
 from vipring.status import goals
@@ -88,6 +88,18 @@ def test_a_refused_change_puts_clients_at_no_risk_but_hides_no_death():
     refused = status("n1,n2", config=ConfigStatus(True, True, "overlap", ("default",)))
     assert overview(cluster(refused)).summary.startswith("Clients are served, but a change")
     assert overview(edited(OFF, refused)).summary.startswith("Clients are at risk")
+
+
+def test_a_refused_change_that_keeps_a_speaker_from_working_puts_clients_at_risk():
+    refused = status("n1,n2,n3", config=ConfigStatus(True, True, "overlap", ("default",)))
+    restarted = status("n3", config__loaded=False) | unready("n3", Unready.NO_CONFIG)
+    assert overview(cluster(refused, restarted)).summary.startswith("Clients are at risk")
+
+
+def test_speakers_that_all_start_are_not_called_a_risk_but_are_waited_for():
+    installed = overview(cluster(starting("n1,n2,n3")))
+    assert (installed.summary.partition(":")[0], installed.verdict) == ("No speaker is ready yet", "atRisk")
+    assert overview(edited(OFF, starting("n1,n2"))).summary.startswith("Clients are at risk")
 
 
 BACKUP = routed(A, ("n1", "n2", "n3")) | status("n1,n2,n3", routed_versions=(4,))
