@@ -30,7 +30,7 @@ class ClusterApi(ThreadingHTTPServer):
 
     `refused` has an HTTP status for the last part of a path. `asked` counts requests by that part, or by node and view.
     `delay_s` is a round trip, of which a new connection takes four. `edit` may change each status before it is sent.
-    Each Service has a ready endpoint on each node in `serving`.
+    Each Service has a ready endpoint on each node in `serving`. Each Pod has the `volumes`.
     `lists` and `documents` are served in place of the generated ones, by the last part of a path.
     """
 
@@ -53,6 +53,7 @@ class ClusterApi(ThreadingHTTPServer):
         self.documents: dict[str, object] = {}
         self.delay_s = 0.0
         self.serving: tuple[str, ...] = ()
+        self.volumes: list[dict] = []
         self.edit = lambda status: status
         self.over = threading.Event()
 
@@ -108,6 +109,7 @@ class ClusterApi(ThreadingHTTPServer):
                 "spec": {
                     "nodeName": node,
                     "containers": [{"name": component, "args": [component, "--ml-bindaddr=$(IP)"]}],
+                    "volumes": self.volumes,
                 },
                 "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]},
             }
