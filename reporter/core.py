@@ -371,7 +371,7 @@ class ReporterCore:
     def take_write(self, now: float) -> Write | None:
         """Return the next write to a Pod or EndpointSlice, which the caller must send at once with a `Delivery`.
 
-        If it returns None, call it again after the next input or timer.
+        If it returns None, call it again after the next input or timer at which `has_nodes_to_write` is true.
         """
         self.handle_timer(now)
         if not self._may_write(now) or not self._throttle.is_open(now):
@@ -391,6 +391,11 @@ class ReporterCore:
                 return write
             self._planned[namespace] = now + REPLAN_S
         return None
+
+    @property
+    def has_nodes_to_write(self) -> bool:
+        """Whether a node is dead or has returned. Otherwise `take_write` returns nothing."""
+        return bool(self._detected.dead or self._detected.returned)
 
     def take_publication(self, now: float) -> Write | None:
         """Return the next write to the ConfigMap of marked Pods, or None.
