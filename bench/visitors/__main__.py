@@ -185,6 +185,7 @@ def main(argv: list[str] | None = None) -> int:
         readme.write()
     limits = results.limits(runs)
     print("".join(f"{limit.line()}\n" for limit in limits), end="")
+    print(f"new visitors cut off between handshake and first answer: {results.cut_short(runs)}")
     return int(any(limit.failed for limit in limits) or any(run.error for run in runs))
 
 

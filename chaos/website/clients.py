@@ -58,8 +58,8 @@ class Outage(msgspec.Struct, frozen=True):
     """What one client saw. `seconds` run from the fault to the start of its last failed request.
 
     `errors` counts the failures by kind. `sent` counts the requests that started in those seconds.
-    The last two are those of a patient client, and None in runs without one. A request that still waits counts as an
-    error there.
+    The next two are those of a patient client, and None in runs without one. A request that still waits counts as an
+    error there. `cut_short` counts its network errors whose request was under way at the fault.
     """
 
     seconds: float
@@ -67,6 +67,7 @@ class Outage(msgspec.Struct, frozen=True):
     errors: dict[str, int]
     patient_errors: dict[str, int] | None = None
     longest_wait_s: float | None = None
+    cut_short: int = 0
 
     @property
     def failed(self) -> int:
@@ -93,6 +94,7 @@ def outage(requests: Sequence[Request], client: str, fault: float) -> Outage:
         dict(Counter(one.error for one in failed)),
         dict(Counter(filter(None, outcomes))),
         round(max((now - one.started if one.waited is None else one.waited for one in own), default=0), 3),
+        sum(one.outcome == "network error" and one.started <= fault for one in own),
     )
 
 

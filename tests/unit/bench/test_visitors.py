@@ -48,6 +48,18 @@ def test_each_promise_holds_for_the_worst_run():
     assert broken(run(errors=500, wait_s=60, product=Product.METALLB)) == []
 
 
+def test_only_a_new_visitors_request_that_was_under_way_may_fail():
+    def with_errors(kind, errors):
+        found = run(kind, errors)
+        found.visit.outages[kind.name] = replace(found.visit.outages[kind.name], cut_short=1)
+        return found
+
+    new = RECOMMENDED._replace(new=True)
+    assert not broken(with_errors(new, 1))
+    assert broken(with_errors(new, 2))
+    assert broken(with_errors(RECOMMENDED, 1))
+
+
 def test_the_readme_has_the_medians_of_both_products_with_the_same_settings():
     theirs = run(errors=90, wait_s=60, product=Product.METALLB)
     ours = run(errors=3), run(errors=2, wait_s=7), run(RECOMMENDED, wait_s=5), run(errors=50, pause_s=4)

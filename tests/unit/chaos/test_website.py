@@ -38,6 +38,12 @@ def test_a_patient_client_counts_only_final_errors_and_a_request_that_still_wait
     assert clean_s(hanging, ["a"], since=10) == 0
 
 
+def test_only_a_network_error_of_a_request_from_before_the_fault_is_cut_short():
+    ends = ((9.99, "network error"), (9.98, "502"), (10.01, "network error"))
+    seen = [Request("a", started, "", "timeout", 5, outcome) for started, outcome in ends]
+    assert outage(seen, "a", fault=10).cut_short == 1
+
+
 def test_time_is_clean_only_as_far_as_every_client_has_reported():
     assert clean_s(requests("a", 20, failing={120}) + requests("b", 20), ["a", "b"], since=10) == 7
     assert clean_s(requests("a", 20) + requests("b", 13), ["a", "b"], since=10) == 2
