@@ -182,7 +182,7 @@ test-newest: $(STAMP)  ## the wheel, the commands and TLS on the newest Python
 PARTS ?= $(foreach stage,$(STAGES),"test STAGES=$(stage) SLOW=all") test-newest test-claims \
   $(foreach stage,$(LAB_STAGES),"test-interop STAGES=$(stage) SLOW=all VIPRING_WHOLE_BGP=1" "test-kube STAGES=$(stage) SLOW=all") \
   test-kube-newest test-kernels test-differential $(foreach bench,relay spread nodes website,"test-$(bench) ARGS=--trial") \
-  $(foreach check,decide false_deaths interruptions dns_and_edits routers forecast apiaddress apiaddress.lockout cautious,"bench ARGS=$(check)")
+  $(foreach check,commands decide false_deaths interruptions dns_and_edits routers forecast apiaddress apiaddress.lockout cautious,"bench ARGS=$(check)")
 
 test-all:  ## every test, with the slow ones (hours)
 	@$(PYTHON) -m tools.run_parts $(PARTS)
@@ -263,7 +263,7 @@ test-website: setup kube-programs kube-tools node-programs  ## a website behind 
 
 ##@ Measure, and search for bugs
 
-test-claims: $(STAMP)  ## random faults against claims and timeline (20 to 45 min)
+test-claims: $(STAMP)  ## random faults against claims and timeline (90 min)
 	VIPRING_SCHEDULES=$${VIPRING_SCHEDULES:-10000} VIPRING_STORMS=$${VIPRING_STORMS:-1000} $(BIN)/python -m pytest -s tests/simulation/announcer $(ARGS)
 
 bench: setup kube-programs kube-tools node-programs  ## every figure of the README and docs/figures/ (110 min)

@@ -35,7 +35,7 @@ PUBLISHED: Final = {
 }
 """The minutes on two cores, and the command of each part. The first three make the README's comparison."""
 CHECKS: Final = (
-    "apiaddress", "apiaddress.lockout", "cautious", "decide", "dns_and_edits", "false_deaths", "forecast",
+    "apiaddress", "apiaddress.lockout", "cautious", "commands", "decide", "dns_and_edits", "false_deaths", "forecast",
     "interruptions", "nodes", "relay_planning", "resets", "routers", "services", "spread", "spread_maps", "spread_sync",
 )  # many short words  # fmt: skip
 """These modules check limits and publish nothing. `make test-all` runs each, or a test that plays it."""

@@ -1,0 +1,1 @@
+"""The CPU time and the memory of each command, on small and large clusters."""
