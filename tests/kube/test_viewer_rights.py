@@ -254,7 +254,6 @@ PLANNED = f"doctor --pre --api-address {API_ADDRESS}"
 FORECAST = "forecast --max-outage 2m"
 FAULTS = {
     "unknown pool": ("status", adding(annotate(tcp_service("lost"), "nowhere"))),
-    "no endpoints": ("status", adding(tcp_service("empty", selector={"app": "typo"}))),
     "invalid pool": ("plan --live", adding(resource("IPAddressPool", "twin", addresses=["198.18.1.0/25"]))),
     "Cilium's pool": ("doctor", adding(thing("cilium.io/v2", "CiliumLoadBalancerIPPool", "theirs", ""))),
     "kube-vip": ("doctor", kube_vip),
