@@ -64,6 +64,11 @@ class Cluster(Trial):
         self.run(3.0 + count * bool(self.schedule.arp_limit))
         return self
 
+    def record(self, *, unannounced):
+        """The controller records on the Services whether their addresses have been announced."""
+        for web in self.segment.api.webs:
+            self._tell(web.comes(unannounced=unannounced), (0.0, 0.0))
+
     def hold(self, mac):
         """From now on the other host has all addresses at this MAC, or none."""
         self.segment.foreign = {address.packed: mac for address in self.addresses if mac}
@@ -247,8 +252,7 @@ def test_linuxs_proxy_arp_neither_withholds_an_address_nor_hides_its_holder(fore
 @pytest.mark.parametrize("host_was_first", [False, True])
 def test_a_restart_of_all_speakers_changes_nothing(version, nodes, host_was_first):
     cluster = Cluster(version=version, nodes=nodes).add(3, foreign=host_was_first)
-    for web in cluster.segment.api.webs:
-        cluster._tell(web.comes(unannounced=host_was_first), (0.0, 0.0))
+    cluster.record(unannounced=host_was_first)
     cluster.hold(OLD_MAC)
     for node in cluster.nodes:
         cluster.suffer("die", node, 5.0, then=0.0)
@@ -360,7 +364,7 @@ def random_clusters():
 @pytest.mark.timeout(60 + 5 * SCHEDULES)
 def test_no_operation_takes_another_hosts_address():
     for seed, cluster in random_clusters():
-        cluster.add(4, foreign=True)
+        cluster.add(4, foreign=True).record(unannounced=True)
         for _ in range(4):
             cluster.disturb()
         cluster.old_host_fails_over()
