@@ -416,8 +416,9 @@ class ClaimBook:
         if claim is None or claim.state not in (State.ASKING, State.ANNOUNCING):
             return
         nonce = claim.nonce if claim.state is State.ASKING else audit
-        if nonce and claim.unicast_nonce != nonce:
-            claim.unicast_nonce = nonce
+        # Repeat each probe of a series, or one lost frame would let this node announce beside the owner.
+        if nonce and claim.repeated_probe != (nonce, claim.probes):
+            claim.repeated_probe = nonce, claim.probes
             for index in self._neighbours.selection.home(address):
                 self._neighbours.sender.probe(index, address, nonce, to=mac, anonymous=True)
 
