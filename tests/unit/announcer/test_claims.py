@@ -567,7 +567,7 @@ def test_who_hears_nothing_takes_nothing_until_somebody_is_heard() -> None:
     assert (bench.answering(), bench.last().reason) == (True, Reason.ALONE)
 
 
-def test_what_a_cache_answers_is_asked_of_the_member_itself_once_a_window() -> None:
+def test_what_a_cache_answers_is_asked_of_the_member_itself_once_a_probe() -> None:
     bench = Bench()
     bench.meet()
     bench.want()
@@ -576,6 +576,10 @@ def test_what_a_cache_answers_is_asked_of_the_member_itself_once_a_window() -> N
     bench.book.handle_unsigned_answer(bench.reply(OTHER_MAC), bench.now)
     bench.take()
     assert [destination for _, destination in bench.asked].count(OTHER_MAC) == 1
+    bench.run(0.03)
+    bench.book.handle_unsigned_answer(bench.reply(OTHER_MAC), bench.now)
+    bench.take()
+    assert [destination for _, destination in bench.asked].count(OTHER_MAC) == 2
     bench.book.handle_answer(VIP, OTHER, bench.now, go=False)
     bench.take()
     assert (bench.last().state, bench.last().holder) == (State.HELD, OTHER)
