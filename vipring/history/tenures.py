@@ -181,11 +181,20 @@ def _contests(known: Evidence) -> Iterator[list[TimedEntry]]:
     heard = sorted([*own, *known.sightings], key=lambda each: each.at)
     series: list[list[int]] = []
     for index, (old, new) in enumerate(pairwise(heard), 1):
-        if old.entry.node != new.entry.node:
+        if old.entry.node != new.entry.node and not _is_after_crossing(heard, index):
             if not series or new.at - heard[series[-1][-1]].at >= CONTESTED_S:
                 series.append([])
             series[-1].append(index)
     return (heard[each[0] - 1 : each[-1] + 1] for each in series if len(each) > 1)
+
+
+def _is_after_crossing(heard: Sequence[TimedEntry], index: int) -> bool:
+    """Whether this is a late repetition by an owner whose first announcement crossed one of its predecessor."""
+    if index < 2:
+        return False
+    first, crossing, later = heard[index - 2 : index + 1]
+    crossed = first.entry.node == later.entry.node and crossing.at - first.at < _ANSWER_S
+    return crossed and later.at - crossing.at >= CONTESTED_S
 
 
 def _repetitions(contest: Sequence[TimedEntry]) -> Iterator[TimedEntry]:

@@ -54,6 +54,7 @@ RARE = {
     "a hung loser elects the winner later": 269,
     "the loser is heard last": 308,
     "a speaker hangs": 382,
+    "a frame crosses a handover": 535,
     "an unseen restart": 597,
     "a repetition is no rival": 950,
     "two nodes are cut off together": 957,
