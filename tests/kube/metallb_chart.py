@@ -88,7 +88,7 @@ def sync(release, chart, *flags):
         release.kubectl("create", "--field-manager=argocd-controller", "-f", "-", **given(hooks))
         release.kubectl("wait", job, "--for=jsonpath={.status.conditions[0].status}=True", "--timeout=120s")
         passed = release.kubectl.json(job)["status"].get("succeeded")
-        release.kubectl("delete", "-f", "-", **given(hooks))
+        release.kubectl("delete", "--ignore-not-found", "-f", "-", **given(hooks))
         if not passed:
             return False
     rest = [tree for tree in rendered if tree not in hooks]
