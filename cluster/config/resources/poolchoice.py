@@ -7,7 +7,7 @@ versions. That is why all processes agree (docs/decisions/130-invalid-pools.md).
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right, insort
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from functools import cached_property
 from typing import Final, NamedTuple, TypeAlias
 
@@ -77,11 +77,12 @@ def choose_pools(
             break
         versions[movable] = sound[movable]
     applied = {name for name, pool in sound.items() if space.pools.get(name) is pool}
-    # A pool that wins by its age or name alone, as in a plan without a cluster, may well be the mistake.
+    # A pool that has never been in force or in use, as in a plan without a cluster, may well be the mistake.
     established = {name for name in applied if name in last_valid or not all(usage.rank(sound[name]))}
     for name in sorted(conflicts, key=applied.__contains__):
         blamed, other = conflicts[name]
-        errors[name] = _overlap_error(blamed, other, _cure(sound[name], sound[other.pool], established))
+        cure = _cure(sound[name], sound[other.pool], established, last_valid)
+        errors[name] = _overlap_error(blamed, other, cure)
     for name, pool in sound.items():
         if name not in applied:
             errors.setdefault(name, space.obstacle(pool))
@@ -125,16 +126,19 @@ def _prefixes(pools: Iterable[WrittenPool]) -> list[Prefix]:
     return [prefix for pool in pools for prefix in pool.prefixes()]
 
 
-def _cure(first: WrittenPool, second: WrittenPool, established: set[str]) -> str:
-    """Say which of two overlapping pools to change. Shrinking an `established` one can renumber Services."""
+def _cure(first: WrittenPool, second: WrittenPool, established: set[str], last_valid: Container[str]) -> str:
+    """Say which of two overlapping pools to change.
+
+    Shrinking an `established` one can renumber Services, and so can deleting one that has a `last_valid` version.
+    """
     for kept, refused in ((first.pool, second.pool), (second.pool, first.pool)):
         if kept.name not in established:
             continue
         old, new = shown(kept.name), shown(refused.name)
-        if set(kept.networks) == set(refused.networks):
+        if set(kept.networks) == set(refused.networks) and refused.name not in last_valid:
             return (
                 f"{_ONCE}, so change or delete the pool {new}; to rename {old} instead, "
-                f"add {new} to its advertisements, put it into Services that name {old}, and then delete {old}"
+                f"add {new} to its advertisements, name {new} in the Services that name {old}, and then delete {old}"
             )
         return f"{_ONCE}, so change the pool {new}, and leave {old} as it is"
     return f"{_ONCE}, so change the pool whose Services have none of the shared addresses"

@@ -91,6 +91,12 @@ def test_an_overlap_with_a_copy_says_how_to_finish_a_rename(new):
     assert f"change or delete the pool {new}; to rename a instead, add {new} to its advertisements" in error
 
 
+def test_a_pool_that_was_edited_into_a_copy_is_not_to_be_deleted():
+    live = (A, with_uid(pool(name="b")), ALL)
+    error = started(stored(A, B, ALL), *live, using="198.18.1.200").update_reading().found.error
+    assert "change the pool b, and leave a as it is" in error
+
+
 @pytest.mark.parametrize("copy", [stored(A, B, ALL), None], ids=["both have changed", "no history"])
 def test_an_overlap_names_no_pool_without_evidence(copy):
     both = (with_uid(pool(name=name, addresses="198.18.1.0-198.18.2.255")) for name in "ab")
