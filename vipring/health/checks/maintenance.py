@@ -164,7 +164,7 @@ def as_planned(snapshot: Snapshot, found: Sequence[Finding]) -> Iterator[Finding
     planned = {
         node
         for node in snapshot.in_maintenance()
-        if node not in heard or not any(vip.announcing for vip in heard[node].vips)
+        if node not in heard or not load_of(snapshot, heard[node]).addresses
     }
     for finding in found:
         expected = finding.id in _OF_THE_WORK and finding.severity == "warning"
