@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import contextmanager, nullcontext
 from enum import StrEnum
 from functools import cache, partial
+from itertools import islice
 from pathlib import Path
 from typing import Annotated, Final, TypeVar
 
@@ -42,7 +43,8 @@ from vipring.terminal import Context, Json, Kubeconfig, console, examples, fail,
 
 T = TypeVar("T")
 
-MOST_BYTES: Final = 512 * 2**20
+_MIB: Final = 2**20
+MOST_BYTES: Final = 512 * _MIB
 """The largest file that is read. Parsing takes several times its size in memory."""
 
 PLAN_EXAMPLES: Final = examples(
@@ -374,9 +376,11 @@ def _files(name: str) -> list[str]:
 def _text(name: str) -> str:
     try:
         with nullcontext(sys.stdin.buffer) if name == "-" else Path(name).open("rb") as file:
-            data = file.read(MOST_BYTES + 1)
+            # One read of the whole limit would reserve that much memory for the smallest file.
+            chunks = iter(partial(file.read, _MIB), b"")
+            data = b"".join(islice(chunks, MOST_BYTES // _MIB + 1))
         if len(data) > MOST_BYTES:
-            fail(f"{name}: is too large: a file may have at most {MOST_BYTES // 2**20} MiB", 2)
+            fail(f"{name}: is too large: a file may have at most {MOST_BYTES // _MIB} MiB", 2)
         return text_of(data)
     except OSError as error:
         fail(f"{name}: {error.strerror}", 2)
