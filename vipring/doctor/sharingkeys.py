@@ -60,7 +60,8 @@ def objects_without_keys(objects: Sequence[Tree], shown: Collection[str]) -> lis
             for name, value in metadata["annotations"].items()
         }
         annotated = tree | {"metadata": metadata | {"annotations": annotations}}
-        found.append(without_keys(annotated, "", in_labels=False))
+        # The only Pods are vipring's own, whose labels everybody knows, so a number there would give a key away.
+        found.append(annotated if tree["kind"] == "Pod" else without_keys(annotated, "", in_labels=False))
     return found
 
 
