@@ -1,1 +1,1 @@
-"""The CPU time and the memory of each command, on small and large clusters."""
+"""The CPU time and the memory of the main commands, on small and large clusters."""

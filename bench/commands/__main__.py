@@ -1,4 +1,4 @@
-"""`python -m bench.commands`: each command's CPU time and peak memory, in about five minutes and without a lab.
+"""`python -m bench.commands`: the main commands' CPU time and peak memory, in about five minutes and without a lab.
 
 The commands read a generated cluster from an API server on loopback, whose own time does not count.
 Exits with 1 if a command's cost grows more than twice as fast as the Services, from the large cluster to the huge one.
@@ -24,7 +24,7 @@ HUGE: Final = Size(100, 20_000)
 MANY_NODES: Final = Size(1000, 4000)
 GROWTH: Final = 2 * HUGE.services / LARGE.services
 """Twice the input's growth, because a larger heap alone makes each object cost more."""
-_NOISE: Final = Cost(0.2, 5.0, 0)
+_NOISE: Final = Cost(0.2, 5.0)
 """A smaller difference from the small cluster cannot be measured."""
 
 WITHOUT_INPUT: Final = {"--help": "Commands", f"st{TAB}": "status", "help limits": "imits"}

@@ -29,11 +29,10 @@ _PATIENCE_S: Final = 120
 
 
 class Cost(msgspec.Struct, frozen=True):
-    """What one run took. `printed` counts the bytes of its output."""
+    """What one run took."""
 
     cpu_s: float
     peak_mb: float
-    printed: int
 
 
 def cost(checkout: Path, words: Sequence[str], expected: str, scratch: Path, bytecode: Path) -> Cost:
@@ -59,9 +58,7 @@ def cost(checkout: Path, words: Sequence[str], expected: str, scratch: Path, byt
     printed += page
     if expected not in printed or "Traceback" in errors:
         raise ChaosError(f"`{' '.join(words)}` has not printed {expected!r}: {printed[:300]} {errors[-600:]}")
-    return Cost(
-        round(_children_s() - before, 3), round(int(errors.split()[-2]) * 1024 / 1e6, 1), len(printed)
-    )
+    return Cost(round(_children_s() - before, 3), round(int(errors.split()[-2]) * 1024 / 1e6, 1))
 
 
 def _children_s() -> float:

@@ -94,7 +94,7 @@ def outage(requests: Sequence[Request], client: str, fault: float) -> Outage:
         dict(Counter(one.error for one in failed)),
         dict(Counter(filter(None, outcomes))),
         round(max((now - one.started if one.waited is None else one.waited for one in own), default=0), 3),
-        sum(one.outcome == "network error" and one.started <= fault for one in own),
+        sum(one.outcome == "network error" and 0 <= fault - one.started <= (one.waited or 0) for one in own),
     )
 
 

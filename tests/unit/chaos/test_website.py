@@ -41,6 +41,7 @@ def test_a_patient_client_counts_only_final_errors_and_a_request_that_still_wait
 def test_only_a_network_error_of_a_request_from_before_the_fault_is_cut_short():
     ends = ((9.99, "network error"), (9.98, "502"), (10.01, "network error"))
     seen = [Request("a", started, "", "timeout", 5, outcome) for started, outcome in ends]
+    seen.append(Request("a", 9.5, "", "network error", 0.01, "network error"))
     assert outage(seen, "a", fault=10).cut_short == 1
 
 
