@@ -29,7 +29,9 @@ def test_a_viewer_is_refused_nothing_that_the_commands_read_and_changes_nothing(
     kubectl("create", "ingress", "shop", "--rule=shop.example.com/=shop:80")
     page = (ROOT / "docs/reference/commands.md").read_text()
     for line in re.findall(r"^kubectl (create .*)--group=ops", page, re.MULTILINE):
-        kubectl(*shlex.split(line), f"--serviceaccount={NAMESPACE}:viewer")
+        kubectl(
+            *shlex.split(line.replace("${NAMESPACE:?}", NAMESPACE)), f"--serviceaccount={NAMESPACE}:viewer"
+        )
     kubeconfig = installed.write_kubeconfig(NAMESPACE, "viewer")
 
     saved = tmp_path / "bundle"
