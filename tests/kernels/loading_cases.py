@@ -16,7 +16,14 @@ from announcer.child import privileges
 from announcer.host.arp import answers_for_ipvs
 from announcer.relay.kernel import nftables
 from announcer.relay.kernel.netlink import Netfilter
-from announcer.relay.messages import Available, ResetLimit, Segment, SpreadAddress, Unavailable
+from announcer.relay.messages import (
+    Available,
+    ResetLimit,
+    Segment,
+    ServiceAddress,
+    SpreadAddress,
+    Unavailable,
+)
 from announcer.relay.ruleset import spreadrules
 from announcer.relay.ruleset.rules import TABLE
 from announcer.relay.table import Table
@@ -47,6 +54,7 @@ def load(version: int, *, spreading: bool) -> Available | Unavailable:
     events = []
     table = Table(version, events.append)
     table.remove()
+    table.entries.stage(ServiceAddress(packed(VIP[version])))
     if spreading:
         table.entries.stage(SpreadAddress(1, packed(VIP[version]), 0))
     table.commit(replace=True)

@@ -1,9 +1,11 @@
 """Entries become set elements, and only what differs is written."""
 
+from ipaddress import ip_address
+
 import pytest
 
 from announcer.errors import MessageError
-from announcer.relay.messages import Avoided, Dropped, NextHop, Segment
+from announcer.relay.messages import Avoided, Dropped, NextHop, Segment, ServiceAddress
 from announcer.relay.protocol import COMMANDS
 from announcer.relay.ruleset.elements import Change, Entries, version_of_entry
 
@@ -42,6 +44,27 @@ def test_an_interface_stays_a_segment_while_it_exists_and_has_an_address():
         entries.stage(entry)
     entries.commit()
     assert [key[4:10] for key, _ in entries.segments(MACS.get).add] == [MACS[1]]
+
+
+@pytest.mark.parametrize(
+    ("addresses", "network"),
+    [
+        (["198.18.0.1"], "198.18.0.0/16"),
+        (["198.18.0.1", "198.18.200.1"], "198.18.0.0/16"),
+        (["198.18.0.1", "198.19.0.1", "198.18.9.1"], "198.0.0.0/8"),
+        (["198.18.0.1", "10.18.0.1"], ""),
+        (["2001:2::1", "2001:2::5:1"], "2001:2::/64"),
+        (["2001:2::1", "2001:2:0:1::1"], "2001:2::/56"),
+    ],
+)
+def test_the_network_contains_all_addresses_and_goes_with_them(addresses, network):
+    entries = Entries()
+    for address in addresses:
+        entries.stage(ServiceAddress(ip_address(address).packed))
+        entries.commit()
+    assert entries.network == network
+    entries.commit(replace=True)
+    assert entries.network == ""
 
 
 def test_only_addresses_of_one_ip_version_are_accepted():
