@@ -225,6 +225,7 @@ class Membership:
         else:
             self._context.counters.deaths += 1
             self._context.emit(MemberDead(member.view(), message.accuser))
+        self._end_leave_if_alone()
 
     def merge(self, states: Sequence[NodeState], source: Endpoint, now: float) -> str | None:
         """Merge a peer's member table from a state exchange. Return None, or the reason for rejecting all of it."""
@@ -306,13 +307,17 @@ class Membership:
         self._announce_self(self.me.name)
 
     def leave(self, now: float) -> None:
-        """Start a graceful leave. `LeaveDone` follows at once if no other member is alive."""
+        """Start a graceful leave. `LeaveDone` follows once it is gossiped, or no other member is alive."""
         if self.leaving:
             return
         self.leaving = True
         self._leave_pending = True
         self.apply_dead(Dead(self.me.incarnation, self.me.name, self.me.name), now)
-        if not any(member.state.present for member in self.order if member is not self.me):
+        self._end_leave_if_alone()
+
+    def _end_leave_if_alone(self) -> None:
+        # Gossip skips members that have left, so a leave would never be spread if all members leave together.
+        if self._leave_pending and not any(member.state.present for member in self.order):
             self._report_leave_done()
 
     def _report_leave_done(self) -> None:

@@ -274,6 +274,13 @@ def test_leave_alone_is_over_at_once() -> None:
     assert of(LeaveDone, bench.node.take_outputs()) == [LeaveDone()]
 
 
+def test_leave_is_over_when_the_last_other_member_leaves_too() -> None:
+    bench = Bench(members=["b", "c"])
+    bench.node.leave(now=bench.now)
+    assert not of(LeaveDone, bench.hear(Dead(1, "b", "b")))
+    assert of(LeaveDone, bench.hear(Dead(1, "c", "c"))) == [LeaveDone()]
+
+
 def test_leave_with_only_the_dead_to_tell_is_over_once() -> None:
     bench = Bench(members=["b"])
     bench.hear(Dead(1, "b", "c"))
