@@ -51,6 +51,11 @@ _UNUSED: Final = re.compile(
 )
 """The parts of the standard library that install packages, are large, or need a further library."""
 
+_OWN: Final = re.compile(
+    r"/venv/.*/site-packages/(announcer|chaos|cluster|controller|election|gossip|reporter|speaker|vipring)/"
+)
+"""vipring's packages, which keep their docstrings and assertions. Other modules are compiled as by `python -OO`."""
+
 _LOADED_BY_NAME: Final = ("libnftables.so.1", "libgcc_s.so.1")
 """The relay loads the first. glibc loads the second when a thread exits."""
 
@@ -225,7 +230,10 @@ def _copy(name: str, source: Path, target: Path) -> None:
     if _is_module(name):
         # A hash in place of the source's time makes the file the same in every build.
         mode = py_compile.PycInvalidationMode.UNCHECKED_HASH
-        py_compile.compile(str(source), str(target), name, doraise=True, optimize=0, invalidation_mode=mode)
+        level = 0 if _OWN.match(name) else 2
+        py_compile.compile(
+            str(source), str(target), name, doraise=True, optimize=level, invalidation_mode=mode
+        )
         target.chmod(0o644)
     else:
         shutil.copy(source, target, follow_symlinks=False)
