@@ -40,8 +40,10 @@ from vipring.terminal import end_as_interrupted
 
 RUNS: Final = 3
 _PRODUCTS: Final = {product.name.lower(): product for product in Product}
-_STEPS: Final = {"idle": steps.COSTS} | {step.name.lower().replace("_", "-"): step for step in Step}
-_DEFAULT_STEPS: Final = ("idle", "move", "update", "pause-2", "death")
+_STEPS: Final = {"idle": steps.COSTS, "new": steps.NEW_SERVICES} | {
+    step.name.lower().replace("_", "-"): step for step in Step
+}
+_DEFAULT_STEPS: Final = ("idle", "new", "move", "update", "pause-2", "death")
 
 
 async def play(

@@ -98,14 +98,16 @@ class Cost(msgspec.Struct, frozen=True):
 class Run(msgspec.Struct, kw_only=True):
     """One lab, which may have played only some steps. After an `error` it has only the steps before that.
 
-    `costs` has the Pods of each component. `window` has, by client, the sent and the failed requests of each second
-    after the power cut. `load` is the machine's load average at the end.
+    `costs` has the Pods of each component. `new_services_s` has each new Service's time until its announcement.
+    `window` has, by client, the sent and the failed requests of each second after the power cut.
+    `load` is the machine's load average at the end.
     """
 
     product: Product
     commit: str = ""
     load: float = 0.0
     costs: dict[str, list[Cost]] = {}
+    new_services_s: list[float] = []
     effects: dict[Step, Effect] = {}
     window: dict[str, list[tuple[int, int]]] = {}
     error: str = ""
@@ -130,6 +132,10 @@ class Comparison(msgspec.Struct, frozen=True):
     def effects(self, product: Product, step: Step) -> list[Effect]:
         """A step's effect in each run that has played it."""
         return [run.effects[step] for run in self.of(product) if step in run.effects]
+
+    def new_services_s(self, product: Product) -> list[float]:
+        """The times of the new Services of all runs."""
+        return [seconds for run in self.of(product) for seconds in run.new_services_s]
 
     def resets(self, product: Product, policy: str, kind: str) -> list[Resets]:
         """One for each power cut whose resets were timed."""

@@ -11,6 +11,7 @@ import anyio
 import msgspec
 
 from bench.compare.costs import idle_costs
+from bench.compare.newservices import time_new_services
 from bench.compare.results import (
     BUSY,
     DIRECT,
@@ -41,7 +42,8 @@ from cluster.annotations import EXCLUDE_LABEL
 SERVICES: Final = {policy: f"direct-{policy}" for policy in POLICIES}
 """nginx's own LoadBalancer Services."""
 COSTS: Final = "the idle costs"
-"""It can be selected like a step."""
+NEW_SERVICES: Final = "the new Services"
+"""These two can be selected like a step."""
 SETTLE_S: Final = 30.0
 IDLE_S: Final = 60.0
 SWITCH_S: Final = 10.0
@@ -84,7 +86,7 @@ def fates(connections: Sequence[Connection], cut: float | None = None) -> Connec
 async def measure(
     site: Site, run: Run, at_rest: Callable[[], Awaitable[None]], only: Collection[Step] = ()
 ) -> None:
-    """Fill `run` with the idle costs and all steps, or with `only` these. Raises ChaosError, LabError or ClusterError.
+    """Fill `run` with all measurements, or with `only` these. Raises ChaosError, LabError or ClusterError.
 
     `at_rest` waits until the product itself reports that it has settled.
     """
@@ -100,6 +102,9 @@ async def measure(
         print(f"  idle, for {SETTLE_S + IDLE_S:g} s", flush=True)
         await anyio.sleep(SETTLE_S)
         run.costs = await idle_costs(site, IDLE_S)
+    if not only or NEW_SERVICES in only:
+        print(f"  {NEW_SERVICES}", flush=True)
+        run.new_services_s = await time_new_services(site)
     direct = [Client(DIRECT[policy], site.addresses[name], patient=True) for policy, name in SERVICES.items()]
     sites = clients.of_sites(site, SITES, _FIRST_SITE_PORT, _SITE_PORTS)
     outside = site.outside, [*direct, *(client._replace(name=WEBSITE) for client in sites)]

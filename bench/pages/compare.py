@@ -86,6 +86,9 @@ def headline(found: Comparison, visited: Sequence[visits.Run], cost: Mapping[str
             _visitors(visited, product)
         ),
         "Planned move: broken connections of 100": broken,
+        "A new Service is announced after": lambda product: _median(
+            found.new_services_s(product), "{:.2f} s".format
+        ),
         "Idle: unreclaimable memory of all Pods": idle("anonymous_mb", "{:.0f} MB".format),
         "Idle: their share of one core": idle("core", lambda share: f"{100 * share:.1f} %"),
     }
@@ -151,6 +154,11 @@ def _step(found: Comparison, product: Product, step: Step) -> dict[str, str]:
     return cells
 
 
+def _new_services(found: Comparison, product: Product) -> dict[str, str]:
+    times = found.new_services_s(product)
+    return {"Services": str(len(times)), "Announced after, s": typical(times, ".2f")}
+
+
 def _idle(found: Comparison, product: Product) -> dict[str, str]:
     costs = [run.costs for run in found.of(product) if run.costs]
     cells = {"Runs": str(len(costs))}
@@ -171,6 +179,7 @@ def measured(found: Comparison) -> list[str]:
         for step in reversed(Step)
         if any(step in run.effects for run in found.runs)
     }
+    sections["A new Service"] = [_new_services(found, product) for product in products]
     sections["Idle"] = [_idle(found, product) for product in products]
     builds = [(found.version, run.commit) for run in found.runs]
     loads = [run.load for run in found.runs]

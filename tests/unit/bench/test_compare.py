@@ -41,6 +41,7 @@ def run(product, seconds=0.5, broken=0):
         product=product,
         commit="0123456789ab",
         costs={"speaker": [Cost(40, 20, 0.01), Cost(60, 20, 0.02)], "controller": [Cost(30, 20, 0.001)] * 2},
+        new_services_s=[0.1, 0.12, 0.5],
         effects=dict.fromkeys(Step, effect),
         window={name: [(30, 15 * (second < seconds)) for second in range(WINDOW_S)] for name in CLIENTS},
     )
@@ -191,6 +192,11 @@ def test_the_readme_has_the_reporters_medians_and_the_page_also_the_worst_run():
     assert cells(lines, "Power cut: new") == [["52 s", "0.5 s"]]
     assert cells(lines, "Planned move") == [["100", "0"]]
     assert cells(lines, "Idle") == [["80 MB"] * 2, ["3.2 %"] * 2]
+
+
+def test_a_new_services_time_is_the_median_of_all_runs():
+    found = comparison(run(Product.REPORTER), replace(run(Product.REPORTER), new_services_s=[0.2, 0.3]))
+    assert cells(headline(found), "A new Service") == [[marks.UNKNOWN, "0.20 s"]]
 
 
 def test_the_readme_orders_its_versions_as_numbers():
