@@ -16,7 +16,6 @@ from tests.namespaces import Namespace
 pytestmark = pytest.mark.timeout(300)
 SUITES = ("bookworm", "trixie", "forky")
 TIMEOUTS = Timeouts(120, (10, 30, 60), (300, 432_000))
-NETWORKS = {4: "198.18.0.0/16", 6: "2001:2::/64"}
 EVERYTHING = {"spreading": True, "ipvs": True, "client_lists": [7]}
 CHANGES = (
     {"keep_elements": False},
@@ -30,7 +29,7 @@ CHANGES = (
 def scripts() -> Iterator[str]:
     for version, tee in itertools.product((4, 6), (True, False)):
         for change in CHANGES:
-            text = rules.script(version, timeouts=TIMEOUTS, tag=0x8123, network=NETWORKS[version], **change)
+            text = rules.script(version, timeouts=TIMEOUTS, tag=0x8123, **change)
             # Tee flushes only the chains that it has found, and here it has found none.
             flush = f"flush table {'ip' if version == 4 else 'ip6'} {rules.TABLE}\n" * change["keep_elements"]
             yield flush + Tee(version, []).rewrite_script(text) if tee else text

@@ -45,7 +45,7 @@ _VERDICT_DATA: Final = 0xFFFFFF00
 OWN_TABLE: Final = name(1, TABLE)
 _ELEMENTS_A_MESSAGE: Final = 600
 """The most set elements in one netlink message. Their list has a 16-bit length, and each takes up to 108 bytes."""
-DROP, _JUMP, GOTO = (code.to_bytes(4, signed=True) for code in (0, -3, -4))
+DROP, ACCEPT, _JUMP, GOTO = (code.to_bytes(4, signed=True) for code in (0, 1, -3, -4))
 _NO_LIBRARY: Final = 2
 _SIGKILL: Final = 9
 
@@ -201,10 +201,15 @@ def chain_deletion(version: int, chain: str) -> Request:
 
 
 def new_rule(version: int, chain: str, expressions: bytes) -> Request:
-    """The request that adds a rule."""
+    """The request that adds a rule at the beginning of a chain."""
     return Request(
         _NEW_RULE, version, OWN_TABLE + name(2, chain) + attribute(4 | NESTED, expressions), CREATE
     )
+
+
+def rule_deletion(version: int, chain: str, handle: bytes) -> Request:
+    """The request that deletes one rule."""
+    return Request(_DELETE_RULES, version, OWN_TABLE + name(2, chain) + attribute(3, handle))
 
 
 def expression(kind: str, data: bytes) -> bytes:
@@ -213,7 +218,7 @@ def expression(kind: str, data: bytes) -> bytes:
 
 
 def verdict(code: bytes, chain: str = "") -> bytes:
-    """The expression that loads DROP, or GOTO with a chain, into the verdict's register."""
+    """The expression that loads DROP, ACCEPT, or GOTO with a chain, into the verdict's register."""
     value = attribute(2 | NESTED, attribute(1, code) + (name(2, chain) if chain else b""))
     return expression("immediate", attribute(1, bytes(4)) + attribute(2 | NESTED, value))
 

@@ -27,7 +27,6 @@ from announcer.relay.messages import (
     Remove,
     ResetLimit,
     Restored,
-    ServiceAddress,
     Unavailable,
 )
 from announcer.relay.ruleset.elements import version_of_entry
@@ -62,9 +61,6 @@ case = CASES.add
 def restart():
     net = Network(2)
     a, b = net.nodes
-    # The rules first cover only another network, and must follow the addresses.
-    b.commit(ServiceAddress(packed("192.0.2.1")), ServiceAddress(packed("2001:db8::1")), replace=True)
-    assert "ip daddr != 192.0.0.0/16 accept" in b.saved_ruleset()
     net.group()
     opened = open_connections(net)
     net.move(b)

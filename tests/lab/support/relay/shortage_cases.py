@@ -19,6 +19,7 @@ from announcer.relay.messages import (
     NextHop,
     Reason,
     Restored,
+    ServiceAddress,
     ShortageChanged,
     Unavailable,
 )
@@ -107,6 +108,18 @@ def moved_connections_outlast_each_shortage():
             assert changes(process.run_checks(2)) == [ShortageChanged(4, "")]
         assert f"jump {clientrules.name(LIST)}" in b.nft("list table ip vipring_relay")
         assert [connection.works() for connection in opened] == BOTH, cause
+
+
+@case
+def an_address_from_another_network_is_relayed_during_a_shortage():
+    a, b, opened = moved_connections()
+    with b.entered():
+        process = Stepped(ServiceAddress(packed("192.0.2.1")), ServiceAddress(packed("2001:db8::1")))
+        assert "ip daddr != 192.0.0.0/16 accept" in b.nft("list table ip vipring_relay")
+        assert "ip6 daddr != 2001:db8::/64 accept" in b.nft("list table ip6 vipring_relay")
+        with no_pids():
+            process.obey(*b.state(a), *LISTS, Commit(1))
+            assert [connection.works() for connection in opened] == BOTH
 
 
 @case

@@ -47,24 +47,25 @@ def test_an_interface_stays_a_segment_while_it_exists_and_has_an_address():
 
 
 @pytest.mark.parametrize(
-    ("addresses", "network"),
+    ("addresses", "length"),
     [
-        (["198.18.0.1"], "198.18.0.0/16"),
-        (["198.18.0.1", "198.18.200.1"], "198.18.0.0/16"),
-        (["198.18.0.1", "198.19.0.1", "198.18.9.1"], "198.0.0.0/8"),
-        (["198.18.0.1", "10.18.0.1"], ""),
-        (["2001:2::1", "2001:2::5:1"], "2001:2::/64"),
-        (["2001:2::1", "2001:2:0:1::1"], "2001:2::/56"),
+        (["198.18.0.1"], 2),
+        (["198.18.0.1", "198.18.200.1"], 2),
+        (["198.18.0.1", "198.19.0.1", "198.18.9.1"], 1),
+        (["198.18.0.1", "10.18.0.1", "10.18.0.2"], 0),
+        (["2001:2::1", "2001:2::5:1"], 8),
+        (["2001:2::1", "2001:2:0:1::1"], 7),
     ],
 )
-def test_the_network_contains_all_addresses_and_goes_with_them(addresses, network):
+def test_the_prefix_covers_all_addresses_and_begins_anew_when_they_are_replaced(addresses, length):
     entries = Entries()
     for address in addresses:
         entries.stage(ServiceAddress(ip_address(address).packed))
         entries.commit()
-    assert entries.network == network
+    assert entries.prefix == ip_address(addresses[0]).packed[:length]
+    entries.stage(ServiceAddress(bytes([192, 0, 2, 1])))
     entries.commit(replace=True)
-    assert entries.network == ""
+    assert entries.prefix == bytes([192, 0])
 
 
 def test_only_addresses_of_one_ip_version_are_accepted():

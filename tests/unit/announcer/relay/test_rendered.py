@@ -23,7 +23,6 @@ def rendered(version: int, spreading: bool) -> str:
         tag=0x8123,
         keep_elements=False,
         spreading=spreading,
-        network="198.18.0.0/16" if version == 4 else "2001:2::/64",
         client_lists=[7],
     )
     lines = [
