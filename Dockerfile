@@ -2,8 +2,8 @@
 # Only the stage `build` runs programs, and those are the host's. So no platform needs emulation (docs/decisions/094-only-what-runs.md#the-build).
 # The build refuses a libnftables that is newer than 1.1.1, because its sets crash the nft of kube-proxy.
 # So read docs/internals/releasing.md#a-newer-base before you replace bookworm.
-ARG BASE=python:3.11-slim-bookworm
-ARG BUILD_BASE=python:3.11-slim-bookworm
+ARG BASE=python:3.15-slim-bookworm
+ARG BUILD_BASE=python:3.15-slim-bookworm
 
 FROM $BASE AS base
 
@@ -19,14 +19,14 @@ RUN case $TARGETARCH in amd64) machine=x86_64 ;; arm64) machine=aarch64 ;; *) ec
  && /build/bin/pip install --no-cache-dir --no-compile --require-hashes -r requirements/build.txt \
  && python -m venv --without-pip /venv \
  && /build/bin/pip install --no-cache-dir --no-compile --require-hashes -r requirements/image.txt \
-      --target /venv/lib/python3.11/site-packages --only-binary :all: \
+      --target /venv/lib/python3.15/site-packages --only-binary :all: \
       --platform manylinux2014_$machine $(seq -f "--platform manylinux_2_%g_$machine" 36 -1 17) \
- && rm -r /venv/lib/python3.11/site-packages/bin
+ && rm -r /venv/lib/python3.15/site-packages/bin
 COPY . .
 # The lab stays behind: no pod can run it.
 RUN /build/bin/python -m hatchling build -t wheel \
  && /build/bin/pip --python /venv/bin/python install --no-cache-dir --no-compile --no-deps dist/*.whl \
- && rm -r /venv/lib/python3.11/site-packages/chaos
+ && rm -r /venv/lib/python3.15/site-packages/chaos
 # The relay needs libnftables. Where the base lacks it, the missing packages are fetched.
 RUN --mount=type=bind,from=base,target=/base \
     ls /base/usr/lib/*/libnftables.so.1 2>/dev/null || { mkdir -p /debs/partial \
@@ -36,7 +36,7 @@ RUN --mount=type=bind,from=base,target=/base \
 # The image gets only what runs (docs/decisions/094-only-what-runs.md). Bytecode without column tables takes less memory.
 # The loop shows that the commands load from these files alone.
 RUN --mount=type=bind,from=base,target=/base \
-    python -X no_debug_ranges tools/image_root.py --base /base --debs /debs --venv /venv /image \
+    PYTHONNODEBUGRANGES=1 python -m tools.image_root --base /base --debs /debs --venv /venv /image \
  && if [ $TARGETARCH = $BUILDARCH ]; then for command in speaker controller reporter migrate helm-hook; do \
       chroot /image /venv/bin/vipring $command --help >/dev/null || exit 1; done; fi
 

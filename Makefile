@@ -2,9 +2,8 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-# The distribution's Python is built with profile-guided optimisation, as the image's is; others take a tenth more time.
 ifndef PYTHON
-PYTHON := $(shell /usr/bin/python3 -c 'import ensurepip, sys, venv; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo /usr/bin/python3 || echo python3)
+PYTHON := $(shell command -v python3.15 >/dev/null && echo python3.15 || echo python3)
 endif
 VENV   := .venv
 BIN    := $(VENV)/bin
@@ -68,7 +67,7 @@ docs-tools:
 # $(call install,LOCK_FILES) adds them and this checkout to the virtual environment.
 define install
 @PYTHON=$(PYTHON) bash tools/setup-tools.sh venv
-@$(PYTHON) -c 'import sys; sys.exit("vipring needs Python 3.11 or later; set PYTHON=python3.11" if sys.version_info < (3, 11) else 0)'
+@$(PYTHON) -c 'import sys; sys.exit("vipring needs Python 3.15 or later; install it, or name it with PYTHON=FILE" if sys.version_info < (3, 15) else 0)'
 @echo "installing into $(VENV): $(1)"
 @test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
 @$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes $(addprefix -r ,$(1))
@@ -197,7 +196,7 @@ lint: $(STAMP)  ## ruff, mypy --strict and the import contracts
 	$(BIN)/python -m tools.check_systems
 	$(BIN)/lint-imports
 
-COMPILE = $(BIN)/uv pip compile --quiet --universal --generate-hashes --no-emit-index-url --no-header --python-version 3.11 $(ARGS)
+COMPILE = $(BIN)/uv pip compile --quiet --universal --generate-hashes --no-emit-index-url --no-header --python-version 3.15 $(ARGS)
 
 # Only the command line logs in by a kubeconfig's auth-provider, so the image does without the package kubernetes.
 lock: $(STAMP)  ## renew the lock files (ARGS=--upgrade for newer versions)

@@ -5,8 +5,6 @@ first stage, cuts a node's power and pauses it, turns each part on, and turns ea
 about six minutes. It exits with 1 if the page's promises were broken.
 """
 
-from __future__ import annotations
-
 import argparse
 import re
 import sys

@@ -5,7 +5,6 @@ import os
 import tempfile
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TypeVar
 
 import msgspec
 
@@ -14,10 +13,8 @@ from bench.limits import report_limits
 from bench.yard import enter
 from chaos.results import to_json
 
-Row = TypeVar("Row")
 
-
-def main(
+def main[Row](
     argv: list[str] | None,
     module: str,
     doc: str | None,

@@ -59,7 +59,7 @@ class Reading(msgspec.Struct, frozen=True):
     waits: int
 
     @classmethod
-    def of(cls, pid: int) -> "Reading":
+    def of(cls, pid: int) -> Reading:
         """Read them now."""
         waits = sum(_numbers(task / "status")["voluntary_ctxt_switches"] for task in _tasks(pid))
         return cls(time.monotonic(), cpu_ns(pid) / 1e9, waits)

@@ -96,7 +96,7 @@ class Row(msgspec.Struct, frozen=True):
     added: dict[str, Added]
 
     @classmethod
-    def of(cls, case: str, rounds: Sequence[Mapping[str, float]]) -> "Row":
+    def of(cls, case: str, rounds: Sequence[Mapping[str, float]]) -> Row:
         """Compare the sides' times within each round, so that the machine's speed cancels out."""
         added = {
             side: Added(*quantiles((100 * (one[side] / one[OFF] - 1) for one in rounds), method="inclusive"))

@@ -5,12 +5,10 @@ from concurrent.futures import ProcessPoolExecutor
 from contextlib import contextmanager
 from multiprocessing import Manager
 from threading import Barrier, Lock
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from bench.yard import PATIENCE_S
 from chaos.lab import kernel, sysctls
-
-T = TypeVar("T")
 
 
 class Turns(NamedTuple):
@@ -33,14 +31,14 @@ class Turns(NamedTuple):
             self.barrier.wait()
 
 
-def side_by_side(measures: Sequence[Callable[[Turns], T]]) -> list[T]:
+def side_by_side[T](measures: Sequence[Callable[[Turns], T]]) -> list[T]:
     """Call each function in a process and a network namespace of its own."""
     with Manager() as manager, ProcessPoolExecutor(len(measures)) as pool:
         turns = Turns(manager.Lock(), manager.Barrier(len(measures), timeout=5 * PATIENCE_S))
         return list(pool.map(_apart, measures, [turns] * len(measures)))
 
 
-def _apart(measure: Callable[[Turns], T], turns: Turns) -> T:
+def _apart[T](measure: Callable[[Turns], T], turns: Turns) -> T:
     kernel.unshare(kernel.CLONE_NEWNET)
     sysctls.reset()
     return measure(turns)

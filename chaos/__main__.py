@@ -1,7 +1,5 @@
 """`vipring chaos`, which is also `python -m chaos`: lists the scenarios, or runs one."""
 
-from __future__ import annotations
-
 import argparse
 import difflib
 import random

@@ -3,13 +3,10 @@
 The router learns by BGP where the addresses are.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import Final
+from typing import Final, override
 
 import msgspec
-from typing_extensions import override
 
 from chaos import install
 from chaos.demo_steps import Demo, DemoFacts

@@ -1,7 +1,5 @@
 """The client in a run: its echoes through an address, and its neighbour entry for that."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 

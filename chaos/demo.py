@@ -4,8 +4,6 @@ Speakers, packets and nginx are real. The API server, the kubelet and kube-proxy
 outside the lab's own network namespaces is touched, and everything is gone at the end.
 """
 
-from __future__ import annotations
-
 import argparse
 import logging
 import sys

@@ -1,7 +1,5 @@
 """The steps of the demo, and what they found. demo.py is the command."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from pathlib import Path

@@ -3,8 +3,6 @@
 `make example` runs it. It needs root, because real kubelets run the image, the chart and Traefik.
 """
 
-from __future__ import annotations
-
 import argparse
 import shutil
 import sys

@@ -1,7 +1,5 @@
 """Which IP families a run plays: where the addresses come from, and what Services say of them."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import Final

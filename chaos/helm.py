@@ -1,7 +1,5 @@
 """vipring as its users install it: the image and the chart, today's or those of the last release."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from pathlib import Path

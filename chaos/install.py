@@ -1,7 +1,5 @@
 """The objects that the demo and the scenarios put into a lab: the shipped manifests, a pool, echo backends."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

@@ -1,7 +1,5 @@
 """The user's commands against a lab: by kubectl where it is installed, by the lab's own client otherwise."""
 
-from __future__ import annotations
-
 import os
 import shutil
 

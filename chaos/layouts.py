@@ -1,15 +1,13 @@
 """Data networks with more than a plain switch and one plain interface for each node. All functions raise LabError."""
 
-from __future__ import annotations
-
-from typing import Final, Literal, TypeAlias
+from typing import Final, Literal
 
 from chaos.lab import modules
 from chaos.lab.lab import Lab
 from chaos.lab.network.awkward import run
 from chaos.lab.network.switch import SWITCH
 
-Layout: TypeAlias = Literal["spare-port", "open-spare-port", "wifi", "dhcpv6", "firewall"]
+type Layout = Literal["spare-port", "open-spare-port", "wifi", "dhcpv6", "firewall"]
 """eth1 without an address, with rp_filter or without. eth1 in the subnet of eth0. A /128 with an on-link route.
 
 With `firewall`, the switch tracks connections and drops invalid packets, as Proxmox's does. That needs br_netfilter.

@@ -1,7 +1,5 @@
 """Which node has to own each address, as `vipring plan` says, and Services whose addresses all get the same owner."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence

@@ -3,8 +3,6 @@
 Today's speakers have to work beside those of the latest release, and to open what any release has stored.
 """
 
-from __future__ import annotations
-
 import compileall
 import io
 import re

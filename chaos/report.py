@@ -1,7 +1,5 @@
 """Results in words: a table of the figures and what happened after the fault, step by step."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 

@@ -1,7 +1,5 @@
 """When a cluster is at rest: nothing is written, every speaker agrees, each address has its right owner alone."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final

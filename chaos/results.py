@@ -1,7 +1,5 @@
 """What a scenario found: the facts of each run and their summary, and their JSON."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Mapping, Sequence
 

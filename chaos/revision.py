@@ -1,7 +1,5 @@
 """Which commit is being measured."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 from typing import Final
@@ -15,7 +13,7 @@ def commit(root: Path) -> str:
     try:
         found = _git(root, "describe", "--always", "--exclude=*", "--abbrev=12")
         changes = _git(root, "status", "--porcelain", "--untracked-files=no", "--", ".", *_MEASURED)
-    except (OSError, subprocess.SubprocessError):
+    except OSError, subprocess.SubprocessError:
         return "unknown"
     if not found:
         return "unknown"

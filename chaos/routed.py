@@ -3,8 +3,6 @@
 This has what the nodes tell the router, what it has to know, and the node that each flow goes through.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from ipaddress import IPv4Address, IPv4Network, IPv6Network, ip_network

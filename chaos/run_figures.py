@@ -1,7 +1,5 @@
 """The facts of one run, computed from its records. Pure: no lab is needed."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """A lab with vipring in it, as the demo and the scenarios use it: install, ask the speakers, read their logs."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The part of a speaker's `/status` that chaos reads, and the tables made of it."""
 
-from __future__ import annotations
-
 import msgspec
 
 from chaos.errors import ChaosError

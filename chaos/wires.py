@@ -4,8 +4,6 @@ ARP is RFC 826, NDP RFC 4861. MAC and IP addresses are bytes in network order. N
 scripts in the lab's namespaces use it.
 """
 
-from __future__ import annotations
-
 import ctypes
 import ipaddress
 import socket

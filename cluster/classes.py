@@ -1,7 +1,5 @@
 """Which values of a Service's loadBalancerClass vipring serves. Pure."""
 
-from __future__ import annotations
-
 from typing import Final
 
 API_CLASS: Final = "vipring.io/api-server"

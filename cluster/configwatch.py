@@ -1,11 +1,9 @@
 """Watches all objects that configure vipring, feeds them to `cluster.config.sources`, and reports changes."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from functools import partial
-from typing import Final, Never, TypeVar
+from typing import Final, Never
 
 import anyio
 import structlog
@@ -20,8 +18,6 @@ from cluster.config.resources import lastvalid
 from cluster.config.resources.kinds import BASIC_AUTH, CONFIGURING, POOL, Kind, Resource, Secret
 from cluster.config.sources import Reading, Sources
 from cluster.objects import ConfigMap, Node, Service
-
-T = TypeVar("T", bound=KubeObject)
 
 log = structlog.get_logger()
 
@@ -239,7 +235,7 @@ class ConfigWatch:
 
         self._watch(tasks, kind.path(self.namespace), Resource, feed)
 
-    def _watch(
+    def _watch[T: KubeObject](
         self,
         tasks: TaskGroup,
         path: str,

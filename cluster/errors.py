@@ -1,7 +1,5 @@
 """The one family of errors that this package raises."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

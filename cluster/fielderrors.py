@@ -1,7 +1,5 @@
 """Rewrites msgspec's validation errors as messages for users. Pure."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

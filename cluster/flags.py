@@ -1,7 +1,5 @@
 """The flags in a container's command line, as vipring's processes and Go programs read them. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The size limits for one Service, and the consequence of exceeding each (docs/reference/limits/scale.md). Pure."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 from typing import Final
 

@@ -4,8 +4,6 @@ Each key is a node's name, and its value is a `MarkedNode` in JSON. Speakers rea
 need no permission for other namespaces' Pods.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 
 import msgspec

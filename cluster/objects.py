@@ -5,8 +5,6 @@ decoding, so that a watch of 10,000 objects holds only what is used. Every Struc
 """
 # ruff: noqa: D101  (a class that is named after a Kubernetes type needs no docstring)
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 import msgspec

@@ -3,8 +3,6 @@
 The kubelet and the DaemonSet's controller give some reasons only as text in an Event, so this module reads their words.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Escapes and truncates user-supplied text, so that it is safe in log lines and messages."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Times and durations as Kubernetes, MetalLB and the documents of /status write them. Pure."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime
 from decimal import Decimal

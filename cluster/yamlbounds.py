@@ -5,8 +5,6 @@ checked on the parser's events, before anything is built of them. A merge key (`
 names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 

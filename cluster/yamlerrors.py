@@ -1,7 +1,5 @@
 """Describes YAML errors without quoting the input, which may contain a password. Pure."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

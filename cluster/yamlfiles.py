@@ -1,14 +1,11 @@
 """How files of Kubernetes objects and kubeconfigs are read and written: YAML as the API server and kubectl take it."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import sys
-from typing import Any, ClassVar, Final
+from typing import Any, ClassVar, Final, override
 
 import yaml
-from typing_extensions import override
 from yaml.composer import Composer, ComposerError
 
 from cluster.yamlbounds import BoundError, bounded
@@ -34,7 +31,7 @@ class _Values:
         """
         try:
             return super().construct_object(node, deep)  # type: ignore[misc]  # defined by the loader class
-        except (ValueError, LookupError, AttributeError, TypeError):
+        except ValueError, LookupError, AttributeError, TypeError:
             if node.tag == "tag:yaml.org,2002:int" and len(node.value) > (
                 most := sys.int_info.default_max_str_digits
             ):

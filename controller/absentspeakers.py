@@ -5,8 +5,6 @@ No speaker can post an Event then, so the controller does.
 A cluster without any trace of speakers gets no warning, because another program, such as Calico, may advertise there.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final

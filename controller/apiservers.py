@@ -1,7 +1,5 @@
 """Derives the API servers' EndpointSlice from `default/kubernetes` (docs/decisions/122-api-address.md). Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

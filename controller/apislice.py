@@ -1,11 +1,9 @@
 """Writes the EndpointSlice of the API servers' address, which `controller.apiservers` derives."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from functools import partial
-from typing import Final, Never, TypeVar
+from typing import Final, Never
 
 import anyio
 import msgspec
@@ -22,7 +20,6 @@ from controller.apiservers import ApiServers, ServerSlice, differs, manifest, se
 from controller.leaderelection import ANSWER_S, LeaderElection
 
 log = structlog.get_logger()
-T = TypeVar("T", Service, ServerSlice)
 
 RETRY_S: Final = 1.0
 """The pause after a failed write. It does not grow, because the address may lead to a dead server meanwhile."""
@@ -45,7 +42,7 @@ class ApiSliceWriter:
         rng: random.Random,
         on_trouble: Callable[[str, Trouble | Recovered | ObjectSkipped], None],
     ) -> None:
-        def watch(path: str, only: str, item: type[T], kind: str) -> Reflector[T]:
+        def watch[T: (Service, ServerSlice)](path: str, only: str, item: type[T], kind: str) -> Reflector[T]:
             selector = f"metadata.name={only}"
             trouble = partial(on_trouble, kind)
             return Reflector(client, path, item, field_selector=selector, rng=rng, on_trouble=trouble)

@@ -1,7 +1,5 @@
 """Orders Services that compete for one address, and builds the warning about their clash. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import chain
 

@@ -1,7 +1,5 @@
 """The messages and Events about a configuration that is refused or missing. Pure."""
 
-from __future__ import annotations
-
 from cluster.config.reading import MISSING, Refusal
 from cluster.remedies.allocation import Allocation
 from controller.outcome import EventFact

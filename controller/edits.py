@@ -1,7 +1,5 @@
 """The edits that take an address from a Service, and how their owner gets the address back. Pure."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Sequence
 from enum import StrEnum

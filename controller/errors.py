@@ -1,7 +1,5 @@
 """The errors of the controller."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from enum import StrEnum
 

@@ -1,7 +1,5 @@
 """When the controller lists the speakers' Events for announcements, and when it gives up. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable, Iterable
 from typing import Final
 

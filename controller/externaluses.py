@@ -1,7 +1,5 @@
 """An index of the pool addresses that Services have in spec.externalIPs, or from another load balancer. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import islice
 from typing import Final

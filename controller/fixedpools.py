@@ -1,7 +1,5 @@
 """Tells pools of fixed addresses, which are meant to be full, from those that can run out. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping
 
 from cluster.config.model import Pool

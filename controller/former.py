@@ -1,7 +1,5 @@
 """Records in an annotation the addresses that a Service lost with their pool, to restore them later. Pure."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Sequence
 

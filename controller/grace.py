@@ -11,8 +11,6 @@ No address is lost while a pool is invalid, because that pool may be the new one
 Pure; times are monotonic seconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cluster.address import Address

@@ -1,7 +1,5 @@
 """Finds the Services that an invalid IPAddressPool is meant for, and words why they wait. Pure."""
 
-from __future__ import annotations
-
 from cluster.address import Address
 from cluster.config.model import Config
 from cluster.remedies.allocation import Allocation

@@ -1,7 +1,5 @@
 """Saves the last valid pools and L2Advertisements in a ConfigMap, as a fallback for starting processes."""
 
-from __future__ import annotations
-
 import random
 from typing import Final, Never
 

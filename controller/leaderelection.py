@@ -1,7 +1,5 @@
 """Leader election: sends the requests of `controller.lease`, and stops writes when the Lease expires."""
 
-from __future__ import annotations
-
 import secrets
 import socket
 import time

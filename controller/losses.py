@@ -3,8 +3,6 @@
 See docs/decisions/131-loud-losses.md. Times are monotonic seconds.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final

@@ -1,16 +1,14 @@
 """Prometheus metrics of a controller, read from the reconciler at each scrape, under MetalLB's names."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from typing import override
 
 import msgspec
 from prometheus_client import CollectorRegistry, PlatformCollector, ProcessCollector
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
-from typing_extensions import override
 
 from cluster.remedies.allocation import Allocation
 from controller.reconcile import Reconciler

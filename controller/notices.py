@@ -1,7 +1,5 @@
 """The present problems of each Service, so that an Event is posted only when they change. Pure."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterator
 from typing import Final

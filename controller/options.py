@@ -1,7 +1,5 @@
 """The controller's start-up options."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network
 

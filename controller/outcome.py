@@ -1,7 +1,5 @@
 """The result of reconciling one Service: its addresses, Events and log lines. Pure."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final, Literal

@@ -1,7 +1,5 @@
 """Which of several waiting Services is served first: docs/decisions/091-requests-first.md. Pure."""
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Collection, Iterable
 from typing import NamedTuple

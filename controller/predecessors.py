@@ -3,8 +3,6 @@
 A new controller waits until they end, or both would assign addresses (docs/decisions/060-controller-updates.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

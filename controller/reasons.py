@@ -1,7 +1,5 @@
 """The messages on why a Service gets no address: MetalLB's text, followed by the cause or the remedy. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

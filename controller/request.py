@@ -1,7 +1,5 @@
 """Which addresses and families a Service requests, as MetalLB v0.12 reads its annotations and fields. Pure."""
 
-from __future__ import annotations
-
 from cluster.address import Address, by_number, parsed
 from cluster.annotations import ADDRESS_ANNOTATIONS, first_annotation
 from cluster.objects import Service

@@ -1,7 +1,5 @@
 """Writes the result of validating the resources: each object's status, its Events, and ConfigurationState."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping

@@ -3,8 +3,6 @@
 After a restore of etcd, a status may show an address that was assigned to another Service since the backup.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from cluster.address import Address

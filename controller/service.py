@@ -1,7 +1,5 @@
 """Decides the addresses of one Service, by MetalLB's steps (controller/service.go). Pure."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 from collections.abc import Iterable, Iterator, Sequence
@@ -283,9 +281,8 @@ def keep_requested(service: Service, allocator: Allocator) -> None:
     if not allocator.reservations.bar(pool, service):
         key = service.metadata.key
         staying = (address for address in allocator.addresses_of(key) if allocator.pool_at(address) == pool)
-        wanted = dict.fromkeys(versions_of(service)) | {
-            address.version: address for address in (*staying, *requested)
-        }
+        wanted: dict[Version, Address | None] = dict.fromkeys(versions_of(service))
+        wanted |= {address.version: address for address in (*staying, *requested)}
         allocator.keep_for(key, pool, wanted, terms_of(service))
 
 

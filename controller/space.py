@@ -1,7 +1,5 @@
 """The order in which a pool's addresses are allocated, and the search for the first free one. Pure."""
 
-from __future__ import annotations
-
 import heapq
 from bisect import bisect_right
 from collections.abc import Container, Iterable

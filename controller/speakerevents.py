@@ -1,7 +1,5 @@
 """Reads from the speakers' Events which addresses they have announced, and which they wait for. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from typing import Final

@@ -3,8 +3,6 @@
 docs/decisions/126-unannounced-addresses.md gives the reasons.
 """
 
-from __future__ import annotations
-
 import dataclasses
 
 from cluster.address import Address

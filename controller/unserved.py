@@ -1,7 +1,5 @@
 """Decides on Events for Services that nobody serves, and about which no other process can post one. Sans-IO."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Looks at the speakers' Pods from time to time, and posts the Events that `Unserved` decides on."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -56,5 +54,5 @@ class UnservedWatch:
         try:
             with anyio.fail_after(ANSWER_S):
                 return await why_no_speaker(client, namespace, datetime.now(UTC))
-        except (ClusterError, TimeoutError):
+        except ClusterError, TimeoutError:
             return None

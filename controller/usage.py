@@ -1,7 +1,5 @@
 """How large a pool is, and how much of it is in use."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Mapping
 

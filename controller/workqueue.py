@@ -4,8 +4,6 @@ A failure of one key delays only that key. A server-wide failure pauses the whol
 keys cause no more retries than one.
 """
 
-from __future__ import annotations
-
 import heapq
 import math
 import random

@@ -1,9 +1,7 @@
 """Tracks each status write from the decision until the watch shows it, and detects writes that were undone. Pure."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import Final
 
 from cluster.address import Address
 from cluster.objects import Service
@@ -13,7 +11,7 @@ from controller.outcome import Outcome, ingress_of
 _RESEND_EVERY_CHECKS: Final = 20
 """A status write that the watch never confirms is resent once in this many calls of `Writes.take_overdue`."""
 
-_Content: TypeAlias = tuple[tuple[Address, ...], str | None, str]
+type _Content = tuple[tuple[Address, ...], str | None, str]
 """The addresses, the pool and the unannounced addresses, which determine everything that is written to a Service."""
 
 

@@ -1,7 +1,5 @@
 """Decides whether a Service's status must be written, and detects writes that another controller undid. Pure."""
 
-from __future__ import annotations
-
 from cluster.objects import Service
 from cluster.services.status import displaced, shows
 from controller.allocator import Allocator

@@ -1,7 +1,5 @@
 """Which nodes announce an anycast address: every eligible node does, as with BGP and ECMP. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterator
 from collections.abc import Set as AbstractSet
 from functools import partial

@@ -1,7 +1,5 @@
 """Candidate rules: on which nodes one address may be announced, on layer 2 and by BGP alike."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Collection, Iterable, Mapping, Sequence
 

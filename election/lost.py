@@ -3,8 +3,6 @@
 If the prefixes of two segments overlap, a node that loses either segment owns no address in the overlap.
 """
 
-from __future__ import annotations
-
 from collections.abc import Set as AbstractSet
 from typing import Final
 

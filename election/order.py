@@ -1,7 +1,5 @@
 """MetalLB's two election algorithms, before and since 0.11, and the hash by which both rank nodes."""
 
-from __future__ import annotations
-
 import enum
 import hashlib
 from collections.abc import Iterable

@@ -6,8 +6,6 @@ externalTrafficPolicy Local, nodes without an endpoint pad the group to SMALL me
 changes a small cluster's groups.
 """
 
-from __future__ import annotations
-
 from bisect import bisect
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache

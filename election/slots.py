@@ -1,7 +1,5 @@
 """Assigns nodes to floating BGP next hops. The nodes that share a next hop take over from each other. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 
 from election.model import Address

@@ -5,8 +5,6 @@ lowest weighted value wins (weighted rendezvous hashing). So a change of one nod
 node.
 """
 
-from __future__ import annotations
-
 import hashlib
 import struct
 from collections import Counter

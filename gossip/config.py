@@ -149,12 +149,12 @@ class SwimConfig:
             )
 
     @classmethod
-    def lan(cls) -> "SwimConfig":
+    def lan(cls) -> SwimConfig:
         """For members within one data centre (memberlist DefaultLANConfig)."""
         return cls()
 
     @classmethod
-    def wan(cls) -> "SwimConfig":
+    def wan(cls) -> SwimConfig:
         """For members far from each other (memberlist DefaultWANConfig)."""
         return cls(
             tcp_timeout_s=30.0,
@@ -168,7 +168,7 @@ class SwimConfig:
         )
 
     @classmethod
-    def local(cls) -> "SwimConfig":
+    def local(cls) -> SwimConfig:
         """For members on one machine (memberlist DefaultLocalConfig)."""
         return cls(
             tcp_timeout_s=1.0,

@@ -9,7 +9,7 @@ import socket
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import ip_address
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 import anyio
 from anyio.abc import SocketAttribute, SocketListener, SocketStream, TaskGroup
@@ -28,13 +28,11 @@ _LINGER_S: Final = 1.0
 _ADDRESSES_MAX: Final = 127
 """The maximum number of addresses contacted for one host name. It equals memberlist's limit of concurrent streams."""
 
-T = TypeVar("T")
-
 
 class Ask(Protocol):
     """A function through which a TCP connection's task runs an action on the `SwimNode`, and awaits the result."""
 
-    def __call__(self, action: Callable[[SwimNode, float], T], /) -> Awaitable[T]:
+    def __call__[T](self, action: Callable[[SwimNode, float], T], /) -> Awaitable[T]:
         """Run `action` with the node and the current time in the ring's loop, and return its result."""
         ...
 
@@ -123,7 +121,7 @@ class Connections:
                 continue
             try:
                 stream = await SocketStream.from_socket(connection)
-            except (OSError, ValueError):
+            except OSError, ValueError:
                 # Drop a connection that the peer has already reset.
                 connection.close()
                 continue

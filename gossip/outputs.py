@@ -2,7 +2,6 @@
 
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import TypeAlias
 
 import msgspec
 
@@ -242,7 +241,7 @@ class EventsLost:
     count: int
 
 
-_NodeEvent: TypeAlias = (
+type _NodeEvent = (
     MemberJoined
     | MemberSuspect
     | MemberAlive
@@ -253,13 +252,13 @@ _NodeEvent: TypeAlias = (
     | Refuted
     | PeerRejected
 )
-MembershipEvent: TypeAlias = _NodeEvent | EventsLost
+type MembershipEvent = _NodeEvent | EventsLost
 """What the application reads from `Ring.events`."""
 
-UserEvent: TypeAlias = UserMessage | RemoteState | PingPayload
+type UserEvent = UserMessage | RemoteState | PingPayload
 """What the application reads from `Ring.messages`."""
 
-Output: TypeAlias = (
+type Output = (
     SendDatagram
     | SendEcho
     | OpenStream

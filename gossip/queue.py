@@ -3,7 +3,7 @@
 import bisect
 import math
 from collections.abc import Callable
-from typing import Final, TypeAlias
+from typing import Final
 
 from gossip.wire.packet import COMPOUND_MAX_PARTS
 
@@ -14,7 +14,7 @@ _SMALLEST: Final = 27
 """The size of the shortest membership message: a Dead message with empty names."""
 
 
-_Rank: TypeAlias = tuple[int, int, int]
+type _Rank = tuple[int, int, int]
 """A queued message's sort key: fewest transmissions first, then longest, then newest."""
 
 

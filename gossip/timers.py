@@ -2,7 +2,6 @@
 
 import heapq
 from enum import IntEnum
-from typing import TypeAlias
 
 
 class TimerKind(IntEnum):
@@ -27,7 +26,7 @@ class TimerKind(IntEnum):
     FLOOD = 17
 
 
-TimerKey: TypeAlias = tuple[TimerKind, str | int]
+type TimerKey = tuple[TimerKind, str | int]
 """Identifies a timer by its kind, and by a member's name, a sequence number, a stream number or 0."""
 
 

@@ -20,6 +20,6 @@ class Versions(NamedTuple):
 
     @staticmethod
     @lru_cache(maxsize=256)
-    def decode(data: bytes) -> "Versions":
+    def decode(data: bytes) -> Versions:
         """Decode memberlist's version field `Vsn`. Any length but six bytes gives all zeros, as in memberlist."""
         return Versions(*data) if len(data) == 6 else Versions(0, 0, 0, 0, 0, 0)

@@ -3,19 +3,15 @@
 The result does not depend on the order in which objects arrived, so both reporter replicas compute the same data.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from itertools import chain, islice, zip_longest
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 
 from cluster.markedpods import MAX_ADDRESSES, MAX_PORTS, MarkedAddress, MarkedNode
 from reporter.objects import ANY_PORT, Pod
 from reporter.view import ClusterView
-
-T = TypeVar("T")
 
 MAX_BYTES: Final = 700_000
 """The size limit for all keys and values of the ConfigMap of marked Pods.
@@ -104,7 +100,7 @@ def data(entries: Mapping[str, Sequence[Entry]]) -> dict[str, str]:
     }
 
 
-def _interleaved(items: Iterable[tuple[str, T]]) -> Iterator[T]:
+def _interleaved[T](items: Iterable[tuple[str, T]]) -> Iterator[T]:
     """The first item of each group, then the second of each, and so on."""
     groups: dict[str, list[T]] = {}
     for group, item in items:

@@ -5,8 +5,6 @@ and log events. A connection pulls a write with `take_write` when it is ready to
 a queue.
 """
 
-from __future__ import annotations
-
 import math
 import random
 import zlib
@@ -15,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from functools import partial
 from http import HTTPStatus
-from typing import Final, TypeAlias
+from typing import Final
 
 from reporter import obstacles, planner, writes
 from reporter.delivery import ResponseTime, RetryDecision
@@ -112,7 +110,7 @@ class ObstacleGone:
     code: str
 
 
-News: TypeAlias = Reported | Marked | Ended | Unmarked | Refused | ObstacleStatus | ObstacleGone
+type News = Reported | Marked | Ended | Unmarked | Refused | ObstacleStatus | ObstacleGone
 
 
 class ReporterCore:

@@ -5,8 +5,6 @@ seconds, so a retry cancels no earlier attempt. All attempts carry the same reso
 effect.
 """
 
-from __future__ import annotations
-
 import math
 from enum import Enum, auto
 from http import HTTPStatus

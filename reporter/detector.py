@@ -10,13 +10,11 @@ The last rule is needed because speakers declare nodes dead one by one. From tho
 of a partition cannot know that it is the minority.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Collection
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from reporter.probes import HOST, NO_PORT, Answer, Probe, Probes
 from reporter.speakers import Ask, MemberList, Speakers
@@ -64,7 +62,7 @@ class Reconnect:
     """A request to reopen the API connections, because their server may have run on the unreachable node."""
 
 
-Request: TypeAlias = Probe | Ask | Reconnect
+Request = Probe | Ask | Reconnect
 
 
 class DetectorResult(NamedTuple):

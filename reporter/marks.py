@@ -3,8 +3,6 @@
 The admission policy (manifests/reporter.yaml) must use the same reasons, label and prefix as this module.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 DEAD: Final = "NodeDeclaredDead"

@@ -1,13 +1,11 @@
 """Prometheus metrics of a reporter, read from its core at each scrape."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
+from typing import override
 
 from prometheus_client import CollectorRegistry, PlatformCollector, ProcessCollector
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
 from prometheus_client.registry import Collector
-from typing_extensions import override
 
 from reporter.core import ReporterCore
 from reporter.status import Obstacle

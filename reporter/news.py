@@ -1,7 +1,5 @@
 """Turns the notifications of `ReporterCore` into log lines, and into Kubernetes Events on the Node."""
 
-from __future__ import annotations
-
 from typing import assert_never
 
 import structlog

@@ -3,8 +3,6 @@
 The API server limits names, UIDs, versions, times and label values. Each class's method `of` limits the rest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Final, Self
 

@@ -3,8 +3,6 @@
 A failed self-check is an `Obstacle`. The same list is used for /status, the metrics and the log.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final

@@ -1,7 +1,5 @@
 """Plans the API writes for one namespace's Pods on a dead or recovered node, the most urgent first. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator
 
 from reporter import writes

@@ -1,7 +1,5 @@
 """Checks with forbidden dry runs that the admission policies confine the reporter's account."""
 
-from __future__ import annotations
-
 import secrets
 from typing import Final
 

@@ -8,8 +8,6 @@ A firewall that rejects probes makes a dead node look alive. So Pods that accept
 targets to Pods that refuse them.
 """
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Collection, Iterable, Mapping

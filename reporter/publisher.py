@@ -4,8 +4,6 @@ Each replica reconciles it with its own cache. Writes carry a resourceVersion, s
 succeeds.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 from http import HTTPStatus

@@ -1,7 +1,5 @@
 """Tracks a node that this replica has declared dead, until it returns or Kubernetes sets it NotReady. Pure."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 See docs/decisions/071-reporter.md#the-installation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Decides which Pods of a dead node are marked as not ready, and which may be restored later. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from reporter.objects import Pod, Slice

@@ -1,7 +1,5 @@
 """Sends one API write and the retries that `Delivery` schedules for it."""
 
-from __future__ import annotations
-
 import time
 from http import HTTPStatus
 

@@ -1,7 +1,5 @@
 """The JSON document of a reporter's `GET /status`. Times are RFC 3339, by the reporter's clock."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 import msgspec

@@ -3,8 +3,6 @@
 Each namespace has its own limits, so that it cannot exhaust those of the whole replica.
 """
 
-from __future__ import annotations
-
 import math
 from collections import Counter
 from collections.abc import Iterable

@@ -4,18 +4,13 @@ An endpoint is ignored if it refers to a Pod outside its EndpointSlice's namespa
 Pods of another namespace.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from reporter.objects import READY, TERMINATING, Node, Pod, Service, Slice
 from reporter.status import Oversized
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 MAX_ENDPOINTS: Final = 150_000
 """The most endpoints that are indexed for one namespace. Kubernetes supports that many Pods in a whole cluster."""
@@ -255,7 +250,7 @@ class ClusterView:
                 yield Oversized("Pod", key, f"more than {MAX_SLICES} EndpointSlices list it")
 
 
-def _remove(index: dict[K, dict[str, V]], outer: K, inner: str) -> None:
+def _remove[K, V](index: dict[K, dict[str, V]], outer: K, inner: str) -> None:
     entries = index.get(outer, {})
     entries.pop(inner, None)
     if not entries:

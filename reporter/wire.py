@@ -4,8 +4,6 @@ Their size is unlimited, so `objects.py` reduces them before they are cached.
 """
 # ruff: noqa: D101  (a class that is named after a Kubernetes type needs no docstring)
 
-from __future__ import annotations
-
 from typing import Final
 
 import msgspec

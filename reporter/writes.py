@@ -1,7 +1,5 @@
 """Builds the reporter's PATCH requests. Each carries a resourceVersion, so that a stale one fails. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Final, Literal

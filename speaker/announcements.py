@@ -6,8 +6,6 @@ unsolicited neighbour advertisement until its withdrawal, but not while this nod
 for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
 

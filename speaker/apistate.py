@@ -1,7 +1,5 @@
 """How far a speaker's watches of the API server have come, and how well they work. Pure."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from cluster.api.errorlog import ApiTroubles

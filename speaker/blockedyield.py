@@ -1,10 +1,7 @@
 """Moves the addresses off this node that its interfaces cannot serve. speaker/ring/yielding.py decides which."""
 
-from __future__ import annotations
-
 from dataclasses import replace
-
-from typing_extensions import override
+from typing import override
 
 from cluster.address import Address
 from speaker.decide.poolparts import part_of

@@ -1,7 +1,5 @@
 """Decides which configuration a speaker runs on, and whether that allows it to own addresses. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from cluster.address import Address

@@ -1,13 +1,9 @@
 """Debounces Kubernetes Events: a condition is reported only after it has lasted for a while. Sans-IO."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from itertools import islice
-from typing import Final, Generic, TypeVar
-
-K = TypeVar("K")
+from typing import Final
 
 SETTLED_S: Final = 10.0
 """How long a condition must last before it is reported."""
@@ -22,7 +18,7 @@ It bounds the CPU time, because choosing the speaker that posts an Event costs o
 """
 
 
-class Debouncer(Generic[K]):
+class Debouncer[K]:
     """Reports a condition once it has lasted `settled_s` seconds. Times are monotonic seconds.
 
     A condition that ends and returns is reported again, at most every `again_s` seconds. Each speaker also tracks the

@@ -1,7 +1,5 @@
 """Asks this node's kube-proxy on a Service's healthCheckNodePort whether it uses a new endpoint yet."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from functools import partial
 from http import HTTPStatus

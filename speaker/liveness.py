@@ -1,7 +1,5 @@
 """Builds the JSON document of `GET /members`, from which reporters learn which nodes are dead. Pure."""
 
-from __future__ import annotations
-
 import math
 import zlib
 from typing import Final

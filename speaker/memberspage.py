@@ -1,7 +1,5 @@
 """Serves `GET /members` as a long poll, so that a reporter learns of a node failure immediately."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections.abc import Callable, Mapping

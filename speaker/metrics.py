@@ -1,17 +1,14 @@
 """The speaker's Prometheus metrics, under MetalLB's names and vipring's own. Each scrape reads the current state."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 from heapq import nsmallest
 from itertools import accumulate
-from typing import Final
+from typing import Final, override
 
 from prometheus_client import CollectorRegistry, PlatformCollector, ProcessCollector
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
 from prometheus_client.registry import Collector
-from typing_extensions import override
 
 from gossip.counters import BOUNDS_S, Counters, Histogram
 from gossip.member import MemberState

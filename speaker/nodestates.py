@@ -1,7 +1,5 @@
 """Each Node's state as one speaker sees it, for the alerts on nodes whose own speakers cannot be scraped. Pure."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 from speaker.state import SpeakerState

@@ -1,7 +1,5 @@
 """Tells whether the speaker's own Pod is being deleted, which distinguishes an update from the node's shutdown."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Remembers the recent reboots of the cluster's nodes, for `vipring status`. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Reads from Kubernetes' objects which endpoints of a dead node may have their connections reset. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import islice
 from typing import Final

@@ -1,7 +1,5 @@
 """Passes the decisions about addresses to the announcers, but delays announcing until the relay is set up. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 

@@ -1,7 +1,5 @@
 """Builds the document of /status from the speaker's state. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Hashable, Iterator, Mapping
 
 from msgspec.structs import replace

@@ -1,7 +1,5 @@
 """The interface between the main loop and the parts that give up this node's addresses, each for one `YieldCause`."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 
 

@@ -1,7 +1,5 @@
 """The Kubernetes objects of a generated `Cluster` and its applications, as the API server lists them."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from copy import deepcopy
 from ipaddress import IPv4Address

@@ -1,7 +1,5 @@
 """Certificates for tests: roots, intermediates and servers on 127.0.0.1, in good and in bad order."""
 
-from __future__ import annotations
-
 import ssl
 import tempfile
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """An API server on loopback, with TLS and lasting connections, that serves a generated `Cluster`."""
 
-from __future__ import annotations
-
 import contextlib
 import threading
 from collections import Counter

@@ -47,7 +47,7 @@ All its processes end with it, or with the thread that started it.
 class Namespace:
     """A network namespace; it lasts as long as the process that holds it, which ends with this one."""
 
-    def __init__(self, within: "Namespace | None", stack: contextlib.ExitStack) -> None:
+    def __init__(self, within: Namespace | None, stack: contextlib.ExitStack) -> None:
         prefix = [*within.enter, _UNSHARE, "--net"] if within else as_root("--net")
         command = [*prefix, "sh", "-c", f"{sysctls.RESET_SCRIPT}echo && exec cat"]
         self.holder = stack.enter_context(

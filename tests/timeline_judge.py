@@ -3,8 +3,6 @@
 The tolerances are the promises of docs/reference/timeline.md. Nothing here is imported from the product.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from itertools import pairwise

@@ -4,8 +4,6 @@ The pages are copied in the repository's layout, so the same relative links work
 A broken link or anchor fails the build. docs/decisions/068-site.md has the reasons.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import re

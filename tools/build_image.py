@@ -4,8 +4,6 @@
 An image for another architecture needs no emulation.
 """
 
-from __future__ import annotations
-
 import argparse
 import ast
 import configparser
@@ -30,11 +28,13 @@ from platform import machine
 from typing import Final, NoReturn
 
 ROOT: Final = Path(__file__).resolve().parents[1]
-BASE: Final = "docker.io/library/python:3.11-slim-bookworm"
+BASE: Final = "docker.io/library/python:3.15-slim-bookworm"
 """What the Dockerfile begins from."""
 
-DEBIAN: Final = "bookworm"
-"""The release of Debian whose Python is that of BASE."""
+DEBIAN: Final = "forky"
+"""The first release of Debian that has the Python of BASE."""
+_DEBIAN_OF_LIBNFTABLES: Final = "bookworm"
+"""Later releases have a libnftables that tools/image_root.py refuses."""
 
 ARCHIVE: Final = "vipring-image.tar"
 
@@ -51,6 +51,9 @@ _PIP_OPTIONS: Final = (
     "timeout", "default-timeout", "retries",
 )  # many short words  # fmt: skip
 """The settings of pip that say how packages are reached. Others, such as `user`, are for the user's own machine."""
+
+_APT_OPTIONS: Final = ("Acquire::http::Proxy", "Acquire::https::Proxy", "Acquire::Check-Valid-Until")
+"""The same for apt. A machine whose mirror is a snapshot has set the last one."""
 
 _CA_VARIABLES: Final = ("REQUESTS_CA_BUNDLE", "CURL_CA_BUNDLE", "SSL_CERT_FILE")
 _CA_FILES: Final = (
@@ -208,8 +211,13 @@ def cache() -> Path:
 
 _PACKAGES: Final = (
     "base-files,base-passwd,libc-bin,netbase,ca-certificates,bash,dash,coreutils,findutils,grep,sed,"
-    "python3,python3-venv,libnftables1,tzdata"
+    "python3.15,python3.15-venv,libnftables1,tzdata"
 )
+_ADD_SOURCE: Final = f"""
+cd "$1/etc/apt"
+sed 's/ {DEBIAN}/ {_DEBIAN_OF_LIBNFTABLES}/' sources.list > sources.list.d/libnftables.list
+printf 'Package: libnftables1\\nPin: release n={_DEBIAN_OF_LIBNFTABLES}*\\nPin-Priority: 990\\n' > preferences
+"""
 _CONFIGURE: Final = """
 set -e
 cd "$1"
@@ -221,7 +229,7 @@ cat usr/share/ca-certificates/mozilla/*.crt > etc/ssl/certs/ca-certificates.crt
 rmdir var/run
 ln -s /run var/run
 mkdir -p usr/local/bin
-ln -s ../../bin/python3 usr/local/bin/python
+ln -s ../../bin/python3.15 usr/local/bin/python
 # tools/image_root.py reads which packages there are, and which files each has.
 for package in var/cache/apt/archives/*.deb; do
   dpkg-deb --fsys-tarfile "$package" | tar --list | cut -c2- \
@@ -232,9 +240,15 @@ done > var/lib/dpkg/status
 rm -rf usr/share/man usr/share/info usr/share/locale
 find usr/share/doc -type f ! -name copyright -delete
 # What this machine is called, and where it has its packages from, stays here.
-rm -f etc/hostname etc/resolv.conf etc/apt/sources.list etc/apt/apt.conf.d/99mmdebstrap
+rm -f etc/hostname etc/resolv.conf etc/apt/sources.list etc/apt/sources.list.d/* etc/apt/apt.conf.d/99mmdebstrap
 """
-_MMDEBSTRAP: Final = ("--variant=extract", f"--include={_PACKAGES}", f"--extract-hook={_CONFIGURE}", DEBIAN)
+_MMDEBSTRAP: Final = (
+    "--variant=extract",
+    f"--include={_PACKAGES}",
+    f"--setup-hook={_ADD_SOURCE}",
+    f"--extract-hook={_CONFIGURE}",
+    DEBIAN,
+)
 _PATH: Final = "PATH=/usr/local/bin:/usr/local/sbin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
@@ -291,16 +305,13 @@ def load_base(buildah: Buildah, archive: Path, platform: str) -> str:
 
 
 def _make_base_from_debian(buildah: Buildah, platform: str, work: Path) -> str:
-    """Make what BASE is for the Dockerfile: Debian with Python 3.11, and `python` in the path. The image's ID."""
+    """Make what BASE is for the Dockerfile: Debian with Python 3.15, and `python` in the path. The image's ID."""
     say(f"making a base image for {platform} from Debian's packages ({DEBIAN}, about half a minute)")
     run([str(ROOT / "tools/setup-tools.sh"), "base"], "the installation of mmdebstrap")
     tree = work / "base.tar"
-    proxies = run(
-        ["apt-config", "dump", "--format", '%f "%v";%n', "Acquire::http::Proxy", "Acquire::https::Proxy"],
-        "apt-config",
-    )
+    settings = run(["apt-config", "dump", "--format", '%f "%v";%n', *_APT_OPTIONS], "apt-config")
     options = work / "apt.conf"
-    options.write_text("".join(line + "\n" for line in proxies.splitlines() if '""' not in line))
+    options.write_text("".join(line + "\n" for line in settings.splitlines() if '""' not in line))
     architecture = _architecture(platform)
     local = ["--quiet", f"--aptopt={options}", f"--architectures={architecture}"]
     run(["mmdebstrap", *local, *_MMDEBSTRAP, str(tree)], "mmdebstrap")
@@ -360,7 +371,7 @@ def _built_from(archive: Path) -> str | None:
             return str(
                 json.load(files.extractfile(entry["Config"]) or io.BytesIO())["config"]["Labels"][_INPUTS]
             )
-    except (OSError, tarfile.TarError, ValueError, KeyError, TypeError):
+    except OSError, tarfile.TarError, ValueError, KeyError, TypeError:
         return None
 
 

@@ -4,8 +4,6 @@ mypy must be given each module by name. It hides the errors of those that it onl
 installed in the virtual environment. Further arguments are passed on to mypy.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from typing import Final

@@ -3,8 +3,6 @@
 apt gets a state directory of its own, and installs nothing.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Hands the login of `helm registry login` to buildah, cosign and syft."""
 
-from __future__ import annotations
-
 import base64
 import json
 import subprocess
@@ -52,7 +50,7 @@ def _ask(helper: str, key: str) -> dict[str, str] | None:
     try:
         answer = json.loads(done.stdout)
         user, secret = answer["Username"], answer["Secret"]
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         # The answer is not shown, because it may hold the secret.
         raise BuildError(f"{program} did not answer with a user name and a secret") from None
     entry = {"auth": base64.b64encode(f"{user}:{'' if user == _TOKEN else secret}".encode()).decode()}

@@ -4,13 +4,10 @@ The Dockerfile runs it with a Python that has the base's version and paths. It n
 and runs no program of the target's platform. docs/decisions/094-only-what-runs.md has the reasons.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import os
 import posixpath
-import py_compile
 import re
 import shutil
 import struct
@@ -22,6 +19,8 @@ from collections.abc import Collection, Iterable, Iterator
 from concurrent.futures import ProcessPoolExecutor
 from pathlib import Path
 from typing import Final
+
+from tools.image_bytecode import compiled
 
 _ROOTS: Final = "/etc/ssl/certs/ca-certificates.crt"
 _REQUIRED: Final = (
@@ -44,17 +43,12 @@ _WANTED: Final = re.compile(
 )
 _FOR_BUILDS: Final = re.compile(r"/__pycache__/|\.(pyi|pyx|pxd|c|h|a)$")
 _UNUSED: Final = re.compile(
-    r"(site-packages|ensurepip|venv|distutils|config-[^/]*|lib2to3|test|pydoc_data|idlelib|tkinter|turtledemo"
+    r"(site-packages|ensurepip|venv|config-[^/]*|test|pydoc_data|idlelib|tkinter|turtledemo"
     r"|curses|dbm|sqlite3)/"
-    r"|(sitecustomize|turtle|crypt|bz2|lzma|_pydecimal)\.py"
-    r"|lib-dynload/_?(bz2|crypt|ctypes_test|curses|dbm|gdbm|lzma|nis|readline|sqlite3|test|tkinter|uuid|xx)"
+    r"|(sitecustomize|turtle|bz2|lzma|_pydecimal)\.py"
+    r"|lib-dynload/_?(bz2|ctypes_test|curses|dbm|gdbm|lzma|readline|sqlite3|test|tkinter|uuid|xx|zstd)"
 )
 """The parts of the standard library that install packages, are large, or need a further library."""
-
-_OWN: Final = re.compile(
-    r"/venv/.*/site-packages/(announcer|chaos|cluster|controller|election|gossip|reporter|speaker|vipring)/"
-)
-"""vipring's packages, which keep their docstrings and assertions. Other modules are compiled as by `python -OO`."""
 
 _LOADED_BY_NAME: Final = ("libnftables.so.1", "libgcc_s.so.1")
 """The relay loads the first. glibc loads the second when a thread exits."""
@@ -228,12 +222,7 @@ def _shipped(name: str) -> str:
 def _copy(name: str, source: Path, target: Path) -> None:
     target.parent.mkdir(parents=True, exist_ok=True)
     if _is_module(name):
-        # A hash in place of the source's time makes the file the same in every build.
-        mode = py_compile.PycInvalidationMode.UNCHECKED_HASH
-        level = 0 if _OWN.match(name) else 2
-        py_compile.compile(
-            str(source), str(target), name, doraise=True, optimize=level, invalidation_mode=mode
-        )
+        target.write_bytes(compiled(name, source.read_bytes()))
         target.chmod(0o644)
     else:
         shutil.copy(source, target, follow_symlinks=False)

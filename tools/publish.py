@@ -7,8 +7,6 @@ On request it pushes only archives that were tested, and adds signatures by cosi
 With --charts-only it needs neither Linux nor buildah, for an image that Docker has pushed.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import ipaddress

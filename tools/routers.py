@@ -5,8 +5,6 @@ Labs and tests take the routers that they find first in PATH:
     PATH=$(.venv/bin/python -m tools.routers):$PATH make test-bgp
 """
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import Final

@@ -5,8 +5,6 @@
 The exit status is 1 if a part has failed, and 130 after Ctrl-C. It needs only the standard library.
 """
 
-from __future__ import annotations
-
 import shlex
 import subprocess
 import sys

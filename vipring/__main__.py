@@ -3,8 +3,6 @@
 Speaker, controller and reporter are dispatched without importing typer and rich, which they never need.
 """
 
-from __future__ import annotations
-
 import atexit
 import errno
 import gc
@@ -63,7 +61,7 @@ def complete() -> None:
 
 
 def _collect_garbage_rarely() -> None:
-    """Let the garbage collector wait for 10,000 new objects, where its default is 700, and skip its run at the exit.
+    """Let the garbage collector wait for 10,000 new objects, where its default is 2,000, and skip its run at the exit.
 
     A command keeps nearly all that it imports and reads, so scanning that again and again finds nothing.
     """

@@ -3,16 +3,13 @@
 A command's module is imported only when the command is typed.
 """
 
-from __future__ import annotations
-
 import copy
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import Annotated, Any, Final, NamedTuple
+from typing import Annotated, Any, Final, NamedTuple, override
 
 import typer
 from typer.core import TyperCommand, TyperGroup
-from typing_extensions import override
 
 from cluster.text import quoted
 from vipring.terminal import FORMATS, fail, output_format

@@ -1,7 +1,5 @@
 """Tables, lines and short forms that the commands print."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta

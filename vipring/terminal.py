@@ -1,7 +1,5 @@
 """Options, output helpers and error handling that the user-facing commands share."""
 
-from __future__ import annotations
-
 import math
 import os
 import signal

@@ -1,7 +1,5 @@
 """Parses the durations and timestamps of command-line arguments and logs. Pure."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, datetime, timedelta
 from typing import Final
@@ -47,7 +45,7 @@ def local_moment(text: str) -> float | None:
     """
     try:
         return datetime.fromisoformat(text).timestamp()
-    except (ValueError, OverflowError, OSError):  # Windows has no local time before 1970.
+    except ValueError, OverflowError, OSError:  # Windows has no local time before 1970.
         return None
 
 

@@ -50,7 +50,7 @@ jobs:
     # The tests use Debian's packages, and make network namespaces. buildah's store in /tmp must not be an overlay.
     # The labs load the host's modules, such as br_netfilter. Ubuntu compresses them with zstd, which Debian 12's modprobe reads.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged --init
       volumes:
         - /tmp
@@ -71,6 +71,10 @@ jobs:
         with:
           micromamba-version: 2.9.0-0
           init-shell: none
+      # The builds of setup-python need a newer C library than this container has.
+      - run: |
+          micromamba create --yes --prefix /opt/python --override-channels -c conda-forge "python=$(cat .python-version)"
+          ln -s /opt/python/bin/python3 "/usr/local/bin/python$(cat .python-version)"
       # The lab's programs, and pip's downloads. The base images stay out, so that they have Debian's current packages.
       # A release uses no cache, so that nothing from an earlier run can reach its image.
       - if: github.ref_type != 'tag'
@@ -112,6 +116,7 @@ jobs:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:
           persist-credentials: false
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with:
           name: images
@@ -144,6 +149,7 @@ jobs:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:
           persist-credentials: false
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
       - run: make wheel
       - name: Create the release
         env:
@@ -160,6 +166,7 @@ jobs:
       - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
         with:
           persist-credentials: false
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
       - run: make docs
       - uses: actions/upload-pages-artifact@fc324d3547104276b827a68afc52ff2a11cc49c9 # v5.0.0
         with:

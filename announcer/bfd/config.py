@@ -1,7 +1,5 @@
 """The key and the settings of a BFD session."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 DIRECT_PORT: Final = 3784

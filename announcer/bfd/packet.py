@@ -1,7 +1,5 @@
 """Control packets (RFC 5880 section 4.1), without authentication."""
 
-from __future__ import annotations
-
 import struct
 from enum import IntEnum
 from typing import Final, NamedTuple

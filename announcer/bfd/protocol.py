@@ -1,7 +1,7 @@
 """The messages between the speaker and BFD's process. The speaker sends all sessions, and the process sends Reports."""
 
 from collections.abc import Mapping
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from announcer.bfd.config import Key, SessionConfig
 from announcer.bfd.table import SessionReport
@@ -24,7 +24,7 @@ class Commit(NamedTuple):
     sessions: int
 
 
-Command: TypeAlias = Wanted | Commit
+Command = Wanted | Commit
 
 COMMANDS: Final = Codec[Command](Command)
 REPORTS: Final = Codec[SessionReport](SessionReport)

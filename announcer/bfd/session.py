@@ -4,11 +4,9 @@ After every call, execute the results of `take_outputs` in order, and call `hand
 received packets before handling a due timer. Otherwise a caller that runs late times out a live peer.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from random import Random
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from announcer.bfd.config import SessionConfig
 from announcer.bfd.packet import (
@@ -53,7 +51,7 @@ class Changed(NamedTuple):
     reason: str = ""
 
 
-Output: TypeAlias = Send | Changed
+type Output = Send | Changed
 
 
 class _Timing(NamedTuple):

@@ -3,8 +3,6 @@
 It has one thread and one poll loop, and imports few modules. It exits when the speaker closes the channel or dies.
 """
 
-from __future__ import annotations
-
 import _socket as socket
 import errno
 import os
@@ -46,9 +44,6 @@ _UNREAD_REPORTS: Final = 1_000
 """The most batches of session reports queued while the speaker does not read. Beyond that the oldest are dropped."""
 _NETWORK_CONTROL: Final = 0xC0
 """The traffic class CS6, so that a full link drops other packets first."""
-_IP_RECVTTL: Final = 12
-"""The socket option from linux/in.h, which Python 3.11 does not define."""
-_IP_PKTINFO: Final = 8
 _EXTRA_BYTES: Final = 128
 """The size of the ancillary data buffer of `recvmsg`, for a datagram's TTL and destination address."""
 
@@ -211,8 +206,8 @@ def _receiver(family: int, port: int, vrf: str, beside: list[socket.socket]) -> 
             opened.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVHOPLIMIT, 1)
             opened.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_RECVPKTINFO, 1)
         else:
-            opened.setsockopt(socket.IPPROTO_IP, _IP_RECVTTL, 1)
-            opened.setsockopt(socket.IPPROTO_IP, _IP_PKTINFO, 1)
+            opened.setsockopt(socket.IPPROTO_IP, socket.IP_RECVTTL, 1)
+            opened.setsockopt(socket.IPPROTO_IP, socket.IP_PKTINFO, 1)
         _enter(opened, vrf)
         _bind_beside(opened, port, beside)
     except OSError:
@@ -298,7 +293,7 @@ def _receive(receiver: socket.socket, vrf: str, *, multihop: bool) -> Datagram |
     values = {(level, kind): value for level, kind, value in extras}
     if len(source) == 2:
         (ttl,) = struct.unpack("=i", values[socket.IPPROTO_IP, socket.IP_TTL])
-        local = socket.inet_ntop(socket.AF_INET, values[socket.IPPROTO_IP, _IP_PKTINFO][8:12])
+        local = socket.inet_ntop(socket.AF_INET, values[socket.IPPROTO_IP, socket.IP_PKTINFO][8:12])
         return Datagram(data, source[0], local, ttl, multihop, vrf)
     (ttl,) = struct.unpack("=i", values[socket.IPPROTO_IPV6, socket.IPV6_HOPLIMIT])
     address, interface = struct.unpack("=16si", values[socket.IPPROTO_IPV6, socket.IPV6_PKTINFO])

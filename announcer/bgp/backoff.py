@@ -1,7 +1,5 @@
 """The delays between a BGP session's connection attempts. Sans-IO."""
 
-from __future__ import annotations
-
 from typing import Final
 
 RETRY_S: Final = (0.5, 0.5, 1.0, 1.0, 2.0, 2.0, 2.0, 4.0, 8.0, 15.0)

@@ -1,7 +1,5 @@
 """Classifies why a BGP session does not come up, so that programs can choose a remedy without reading the message."""
 
-from __future__ import annotations
-
 import errno
 from enum import StrEnum
 from typing import Final

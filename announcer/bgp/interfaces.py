@@ -1,7 +1,5 @@
 """Reads this node's addresses and default gateways from the kernel, as input for `ownaddresses.py`."""
 
-from __future__ import annotations
-
 import array
 import fcntl
 import socket
@@ -63,7 +61,7 @@ def _table(name: str) -> str:
     """A table of /proc/net; empty on a kernel without its protocol."""
     try:
         return Path("/proc/net", name).read_text(encoding="ascii", errors="replace")
-    except (FileNotFoundError, PermissionError):
+    except FileNotFoundError, PermissionError:
         return ""
 
 

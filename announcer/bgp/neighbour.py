@@ -1,7 +1,5 @@
 """Discovers the router of an unnumbered BGP link, with the messages of `unnumbered.py`. Needs CAP_NET_RAW."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import fcntl

@@ -3,8 +3,6 @@
 Pure.
 """
 
-from __future__ import annotations
-
 import binascii
 import itertools
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 The messages are for a raw socket of ICMPv6, where the kernel writes and checks the checksum.
 """
 
-from __future__ import annotations
-
 import struct
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address
 from typing import Final

@@ -3,12 +3,9 @@
 import os
 from collections import deque
 from collections.abc import Sequence
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from announcer.child.codec import MAX_FRAME, Codec
-
-Sent = TypeVar("Sent")
-Received = TypeVar("Received")
 
 
 class Link(Protocol):
@@ -21,7 +18,7 @@ class Link(Protocol):
         """Close the socket."""
 
 
-class Channel(Generic[Sent, Received]):
+class Channel[Sent, Received]:
     """Sends and receives messages without blocking. Of more than `backlog` queued frames, the oldest are dropped."""
 
     def __init__(

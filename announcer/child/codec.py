@@ -17,10 +17,8 @@ from typing import (
     Annotated,
     Any,
     Final,
-    Generic,
     NamedTuple,
     Protocol,
-    TypeVar,
     get_args,
     get_origin,
     get_type_hints,
@@ -34,8 +32,6 @@ MAX_FRAME: Final = 65_536
 _MAX_BATCH: Final = 2_048
 """The most messages in one frame. This many typical events fit into MAX_FRAME without splitting the batch."""
 _HEADER: Final = struct.Struct("=BH")
-
-Message = TypeVar("Message")
 
 
 class Adapter(NamedTuple):
@@ -68,7 +64,7 @@ class _Column(Protocol):
     def read(self, reader: _Reader, count: int) -> Sequence[Any]: ...
 
 
-class Codec(Generic[Message]):
+class Codec[Message]:
     """The codec of `messages`: a NamedTuple, or a union of them. Raises TypeError for a field that it cannot encode.
 
     A field is an int (64 bits, signed), float, bool, bytes, str, Enum, tuple, frozenset, Mapping, NamedTuple, or a

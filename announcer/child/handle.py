@@ -5,7 +5,7 @@ import signal
 import time
 from typing import Final
 
-from announcer.child.channel import Channel, Link, Received, Sent
+from announcer.child.channel import Channel, Link
 from announcer.child.codec import Codec
 from announcer.errors import MessageError
 
@@ -14,7 +14,7 @@ STOP_S: Final = 1.0
 _MESSAGES_A_CALL: Final = 1_024
 
 
-class Child(Channel[Sent, Received]):
+class Child[Sent, Received](Channel[Sent, Received]):
     """A child from announcer/child/start.py. Wait until `fileno()` is readable, call `receive`, then check `ended`."""
 
     def __init__(self, link: Link, pid: int, sends: Codec[Sent], receives: Codec[Received]) -> None:
@@ -37,7 +37,7 @@ class Child(Channel[Sent, Received]):
                 if not frame:
                     break
                 messages += frame
-        except (EOFError, OSError):
+        except EOFError, OSError:
             self.stop()
         except MessageError as error:
             self.bad_frame = str(error)
@@ -78,5 +78,5 @@ def reap(pid: int, grace_s: float = STOP_S) -> int | None:
         if running(pid):
             os.kill(pid, signal.SIGKILL)
         return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
-    except (ChildProcessError, ProcessLookupError):
+    except ChildProcessError, ProcessLookupError:
         return None

@@ -1,7 +1,5 @@
 """Keeps a resident process from growing through Python's own caches (docs/decisions/098-python-caches.md)."""
 
-from __future__ import annotations
-
 import gc
 import sys
 from typing import Final
@@ -31,8 +29,7 @@ class Heap:
             # Postpone the first garbage collection, so that it does not slow down the start of the process.
             self._next_at = now + PAUSE_S
         elif now >= self._next_at and sys.getallocatedblocks() > self._most_blocks:
-            # Python 3.13 replaced `_clear_type_cache` with `_clear_internal_caches`.
-            getattr(sys, "_clear_internal_caches" if sys.version_info >= (3, 13) else "_clear_type_cache")()
+            sys._clear_internal_caches()  # noqa: SLF001 - Python documents it
             gc.collect()
             blocks = sys.getallocatedblocks()
             self._most_blocks = blocks + max(SLACK_BLOCKS, int(blocks * SLACK_SHARE))

@@ -4,9 +4,9 @@ import ctypes
 import os
 import struct
 from collections.abc import Collection
-from typing import Literal, TypeAlias
+from typing import Literal
 
-Capability: TypeAlias = Literal["NET_ADMIN", "NET_RAW"]
+type Capability = Literal["NET_ADMIN", "NET_RAW"]
 """A Linux capability, named as in a Pod's securityContext."""
 
 _CAPABILITIES: dict[Capability, int] = {"NET_ADMIN": 1 << 12, "NET_RAW": 1 << 13}

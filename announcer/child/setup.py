@@ -1,7 +1,5 @@
 """The first steps of every child process. Imports next to nothing, because every child keeps these modules."""
 
-from __future__ import annotations
-
 import contextlib
 import io
 import os

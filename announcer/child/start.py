@@ -5,8 +5,6 @@ A forked child keeps every module that was loaded before the fork, so this one i
 `signal`.
 """
 
-from __future__ import annotations
-
 import _socket as socket
 import gc
 import os

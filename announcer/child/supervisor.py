@@ -2,11 +2,10 @@
 
 import math
 from collections.abc import Callable, Sequence
-from typing import Final, Generic
+from typing import Final
 
 import anyio
 
-from announcer.child.channel import Received, Sent
 from announcer.child.codec import Codec
 from announcer.child.handle import STOP_S, Child, running
 from announcer.child.hangs import HangDetector
@@ -18,7 +17,7 @@ _POLL_S: Final = 0.02
 """The polling interval while waiting for room in the socket to the child, or for the child to exit."""
 
 
-class Supervisor(Generic[Sent, Received]):
+class Supervisor[Sent, Received]:
     """Supervises `python -m module`. `run` is a task; `update` is called from the same event loop.
 
     `on_message` gets what the child sends. `on_exit` gets the end of a sentence about the child, such as "has ended

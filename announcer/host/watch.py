@@ -1,13 +1,11 @@
 """Follows this node's links and addresses with one netlink socket, for every announcer of the speaker's process."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 from announcer.host.notices import ADDRESSES, LINKS
 
@@ -16,11 +14,9 @@ SETTLE_S: Final = 0.5
 
 _RECEIVE_BYTES: Final = 65_536
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True, slots=True)
-class Subject(Generic[T]):
+class Subject[T]:
     """Kernel state that can be watched. `read` returns it, and is retried if it raises OSError.
 
     `is_outdated(last, datagram)` returns whether a netlink notification may have changed the last result of `read`.
@@ -31,7 +27,7 @@ class Subject(Generic[T]):
     is_outdated: Callable[[T | None, bytes], bool]
 
 
-class _Followed(Generic[T]):
+class _Followed[T]:
     def __init__(self, subject: Subject[T]) -> None:
         self.subject = subject
         self.subscribers: dict[Callable[[T], None], None] = {}
@@ -106,7 +102,7 @@ class _Monitor:
 _monitors: Final[dict[asyncio.AbstractEventLoop, _Monitor]] = {}
 
 
-def subscribe(subject: Subject[T], subscriber: Callable[[T], None], *, at_once: bool = False) -> None:
+def subscribe[T](subject: Subject[T], subscriber: Callable[[T], None], *, at_once: bool = False) -> None:
     """Call `subscriber` in the running event loop with the new state of `subject` after each change.
 
     With `at_once` it is also called now. If netlink is forbidden, it is never called.
@@ -122,7 +118,7 @@ def subscribe(subject: Subject[T], subscriber: Callable[[T], None], *, at_once: 
             monitor.publish(followed)
 
 
-def unsubscribe(subject: Subject[T], subscriber: Callable[[T], None]) -> None:
+def unsubscribe[T](subject: Subject[T], subscriber: Callable[[T], None]) -> None:
     """Stop calling `subscriber`. The netlink socket is closed when no subscriber is left."""
     for loop, monitor in list(_monitors.items()):
         if (followed := monitor.followed.get(subject)) is not None:

@@ -1,7 +1,5 @@
 """The addresses that the responder answers for, and what happens when one is added or removed. Sans-IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING
 

@@ -1,7 +1,5 @@
 """Reacts when interfaces appear, disappear or fail their link check, and informs the speaker. Sans-IO."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING
 

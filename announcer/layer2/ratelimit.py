@@ -2,9 +2,6 @@
 
 from collections import OrderedDict
 from collections.abc import Hashable
-from typing import Generic, TypeVar
-
-K = TypeVar("K", bound=Hashable)
 
 
 class _Last:
@@ -17,7 +14,7 @@ class _Last:
         self.left_out = 0
 
 
-class RateLimiter(Generic[K]):
+class RateLimiter[K: Hashable]:
     """Allows one report per key within `again_s` seconds. Times are monotonic seconds.
 
     At most `most` keys are tracked. Further keys are suppressed, because other hosts may be able to forge any number.

@@ -1,7 +1,5 @@
 """Starts the relay's process. Imports very little, because the responder is forked later and would inherit it."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from announcer.child import privileges, start

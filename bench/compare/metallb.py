@@ -28,7 +28,7 @@ class MetalLB:
     images: dict[str, str]
 
     @classmethod
-    def read(cls, directory: Path) -> "MetalLB":
+    def read(cls, directory: Path) -> MetalLB:
         """Raises ChaosError or LabError."""
         if missing := [name for name in (*PROGRAMS, MANIFEST) if not (directory / name).is_file()]:
             raise ChaosError(f"{directory} lacks {', '.join(missing)}; it must have {CONTENT}")
@@ -40,7 +40,7 @@ class MetalLB:
                 if one["kind"] in {"DaemonSet", "Deployment"}
             }
             return cls(directory, objects, {name: containers[name][0]["image"] for name in PROGRAMS})
-        except (LookupError, TypeError):
+        except LookupError, TypeError:
             workloads = " and ".join(PROGRAMS)
             raise ChaosError(f"{directory / MANIFEST} must have MetalLB's workloads {workloads}") from None
 

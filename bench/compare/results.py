@@ -121,7 +121,7 @@ class Comparison(msgspec.Struct, frozen=True):
     runs: list[Run]
     version: str = ""
 
-    def with_runs_of(self, later: "Comparison") -> "Comparison":
+    def with_runs_of(self, later: Comparison) -> Comparison:
         """The runs of both. They must have the same versions."""
         return msgspec.structs.replace(later, runs=[*self.runs, *later.runs])
 

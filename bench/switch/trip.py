@@ -81,7 +81,7 @@ async def _play_leg(
     direction: str,
     lines: tuple[str, ...],
     before: State,
-    ports: "itertools.count[int]",
+    ports: itertools.count[int],
 ) -> Leg:
     senders = [Client(name, address) for name, address in before.addresses.items()]
     commands = []
@@ -123,7 +123,7 @@ def _count(errors: list[str]) -> tuple[int, int]:
 
 @contextlib.asynccontextmanager
 async def _holding_connections(
-    lab: Lab, before: State, ports: "itertools.count[int]"
+    lab: Lab, before: State, ports: itertools.count[int]
 ) -> AsyncIterator[dict[str, tuple[int, int]]]:
     """Hold connections to a Service of each policy. At the end, the result gets the broken ones and all."""
     kept: dict[str, running.Traffic] = {}

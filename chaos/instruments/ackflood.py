@@ -7,8 +7,6 @@ It runs as a script in the client's network namespace, with the standard library
 It prints the median time of one send in seconds. Over veth, all kernels handle a packet before its send returns.
 """
 
-from __future__ import annotations
-
 import argparse
 import socket
 import statistics

@@ -8,8 +8,6 @@ Port 9, TCP: sends that line and then zeros without end, and discards what it re
 It has no handler for SIGTERM. As PID 1 of a container it therefore serves until its grace period ends.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import os

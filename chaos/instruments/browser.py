@@ -10,8 +10,6 @@ Each object of the list is a `Group`. Each visitor is a host name, so it has con
 simulates all visitors.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

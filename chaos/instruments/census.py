@@ -9,8 +9,6 @@ It prints a JSON array with `[source, pod, peer, send_s]` for each source port. 
 with the packet.
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import json

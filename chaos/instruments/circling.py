@@ -4,8 +4,6 @@ A node forwards a packet for a VIP if no Service's port matches. If two nodes ta
 a packet crosses the segment up to 255 times.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from chaos.lab.lab import Lab

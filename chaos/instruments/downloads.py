@@ -5,8 +5,6 @@ It runs as a script in the client's network namespace, with the standard library
     python -I -S chaos/instruments/downloads.py 198.18.1.0 9 --ports 10000 10064
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import socket

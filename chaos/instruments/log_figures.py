@@ -1,7 +1,5 @@
 """Read from the speakers' logs when a failure was detected, and when a new owner was elected."""
 
-from __future__ import annotations
-
 import calendar
 import re
 from collections.abc import Collection, Iterable

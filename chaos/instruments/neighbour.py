@@ -14,8 +14,6 @@ queued packets. FILE gets one JSON array per line, with times in seconds of the 
     ["end", at]                                      after SIGTERM or SIGINT
 """
 
-from __future__ import annotations
-
 import argparse
 import ipaddress
 import json

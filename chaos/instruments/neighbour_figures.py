@@ -1,7 +1,5 @@
 """Compute from the record of neighbour.py how long the client had a wrong MAC for a VIP."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable
 from dataclasses import dataclass

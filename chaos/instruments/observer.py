@@ -18,8 +18,6 @@ FILE gets one JSON array per line, with times in seconds of the monotonic clock:
     ["end", at]                        after SIGTERM or SIGINT
 """
 
-from __future__ import annotations
-
 import argparse
 import ipaddress
 import json

@@ -5,8 +5,6 @@ The sender addresses repeat after 200 ms, so a later reply counts for a later re
 as unanswered.
 """
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass

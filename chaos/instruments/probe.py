@@ -25,8 +25,6 @@ count as lost. After SIGTERM it stops sending, and waits half a second for answe
 A `udp` echo is a single datagram, so it shows nothing about open connections.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import functools

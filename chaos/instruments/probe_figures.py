@@ -5,8 +5,6 @@ The probe's own interval is not subtracted, so a run without any disturbance rea
 250 a second) plus jitter, and the figure compares directly with one taken from a packet capture.
 """
 
-from __future__ import annotations
-
 import itertools
 import math
 from collections.abc import Iterable

@@ -21,8 +21,6 @@ request for a VIP by a member, or by a host that has no address yet), or "offer"
 the VIP to `to`, see docs/internals/claims-wire.md). Other hosts' ordinary requests are left out.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import heapq

@@ -1,7 +1,5 @@
 """Compute from the record of recorder.py which nodes announced each VIP, when, and in which order."""
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace

@@ -1,15 +1,10 @@
 """Read an instrument's record: one event a line. The last line may be half written."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
-from typing import TypeVar
 
 import msgspec
 
 from chaos.errors import MeasurementError
-
-T = TypeVar("T")
 
 
 class End(msgspec.Struct, frozen=True, tag="end", array_like=True):
@@ -18,7 +13,7 @@ class End(msgspec.Struct, frozen=True, tag="end", array_like=True):
     at: float
 
 
-def events(lines: Iterable[str], decoder: msgspec.json.Decoder[T], what: str) -> Iterator[T]:
+def events[T](lines: Iterable[str], decoder: msgspec.json.Decoder[T], what: str) -> Iterator[T]:
     """Yield the event of each complete line. `what` names the record in errors.
 
     Raises MeasurementError with the line's number if a line cannot be decoded.

@@ -1,17 +1,14 @@
 """Start the instruments in the lab and read their growing records."""
 
-from __future__ import annotations
-
 import signal
 import sys
 import time
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from pathlib import Path
-from typing import Final
+from typing import Final, override
 
 import anyio
 from anyio.abc import Process
-from typing_extensions import override
 
 from chaos.errors import ChaosError
 from chaos.instruments import neighbour as neighbour_script

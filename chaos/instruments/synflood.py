@@ -5,8 +5,6 @@ It runs as a script in the client's network namespace, with the standard library
     python -I -S chaos/instruments/synflood.py 198.18.1.0 7
 """
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import socket

@@ -7,8 +7,6 @@ It runs as a script in the client's network namespace, with the standard library
 FILE gets one line for each download that has ended: `ok`, or when it began, its source port, and why it broke.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import itertools

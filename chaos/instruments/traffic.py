@@ -28,8 +28,6 @@ FILE gets one JSON array a line. Times are seconds of the monotonic clock, and `
     ["end", at]
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import contextlib
@@ -41,7 +39,7 @@ import socket
 import struct
 import time
 from collections.abc import Callable, Coroutine, Iterator
-from typing import Final, TextIO
+from typing import Final, TextIO, override
 
 REQUESTS_PER_S: Final = 50
 REQUEST_TIMEOUT_S: Final = 1.0
@@ -288,8 +286,8 @@ class HttpClient(Client):
 
     _open_within_s = 0.25
 
-    # The standard library has @override only from Python 3.12 on.
-    async def _exchange(self, sock: socket.socket) -> list[str]:  # type: ignore[explicit-override]
+    @override
+    async def _exchange(self, sock: socket.socket) -> list[str]:
         await self._loop.sock_sendall(sock, b"HEAD / HTTP/1.1\r\nHost: service\r\n\r\n")
         answer = b""
         while not answer.endswith(b"\r\n\r\n"):
@@ -298,7 +296,8 @@ class HttpClient(Client):
             answer += more
         return ["", ""]
 
-    async def _hold_connection(self, opened: asyncio.Event, *, busy: bool) -> None:  # type: ignore[explicit-override]
+    @override
+    async def _hold_connection(self, opened: asyncio.Event, *, busy: bool) -> None:
         # An attempt that meets a dead Pod is repeated from another port.
         while not opened.is_set():
             with contextlib.suppress(TimeoutError):
@@ -315,8 +314,8 @@ class DownloadClient(Client):
         """Open connections on which only the server sends."""
         await self.connections(DOWNLOADS, all_busy=True)
 
-    # The standard library has @override only from Python 3.12 on.
-    async def _exchange(self, sock: socket.socket) -> list[str]:  # type: ignore[explicit-override]
+    @override
+    async def _exchange(self, sock: socket.socket) -> list[str]:
         block = b""
         while len(block) < len(_BLOCK):
             if not (more := await self._loop.sock_recv(sock, len(_BLOCK) - len(block))):
@@ -332,8 +331,8 @@ class ReconnectingClient(Client):
         """Busy connections that fail only by hanging."""
         await self.connections(RECONNECTIONS, all_busy=True)
 
-    # The standard library has @override only from Python 3.12 on.
-    async def _hold_connection(self, opened: asyncio.Event, *, busy: bool) -> None:  # type: ignore[explicit-override]
+    @override
+    async def _hold_connection(self, opened: asyncio.Event, *, busy: bool) -> None:
         port = next(self._ports)
         resets = 0
         answered = time.monotonic()

@@ -1,7 +1,5 @@
 """The record of traffic.py."""
 
-from __future__ import annotations
-
 import itertools
 from collections.abc import Iterable
 from dataclasses import dataclass, field

@@ -13,8 +13,6 @@ than TIMEOUT_S. `outcome` is what a patient one gets after `waited` seconds. Bot
 request that goes on after its `error` has two lines, and `waited` is null in the first.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import errno

@@ -1,7 +1,5 @@
 """Count the writes of vipring to the API, at the lab's API server."""
 
-from __future__ import annotations
-
 import time
 from collections import Counter
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """`python -m chaos.lab` and `vipring lab`: a local test cluster, left running until Ctrl-C."""
 
-from __future__ import annotations
-
 import argparse
 import base64
 import os

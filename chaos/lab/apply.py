@@ -1,7 +1,5 @@
 """Put objects into an API server, as `kubectl apply` would, for places without kubectl."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from functools import partial
 from pathlib import Path

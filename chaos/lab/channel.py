@@ -3,8 +3,6 @@
 Handle and engine, engine and node agents use the same three messages; requests are answered in any order.
 """
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -3,8 +3,6 @@
 Environment: PORT (7), NODE_NAME (the host's name where it is not set). Standard library only.
 """
 
-from __future__ import annotations
-
 import os
 import selectors
 import signal

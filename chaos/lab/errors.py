@@ -1,7 +1,5 @@
 """The one family of errors that the lab raises."""
 
-from __future__ import annotations
-
 
 class LabError(Exception):
     """Something about the lab went wrong; the text is one line that says what and, where known, what to do."""

@@ -5,8 +5,6 @@ See unshare(2), setns(2), mount(2) and prctl(2).
 Every function raises OSError naming what failed. Nothing here is undone: call these in a process made for it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import ctypes
 import errno
@@ -174,7 +172,7 @@ def pidfd(pid: int) -> int | None:
     """
     try:
         return os.pidfd_open(pid)
-    except (AttributeError, OSError):
+    except AttributeError, OSError:
         return None
 
 

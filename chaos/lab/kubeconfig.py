@@ -1,7 +1,5 @@
 """Writes kubeconfigs for the lab's API servers."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Sequence

@@ -7,8 +7,6 @@
 The cluster itself runs in processes of its own (launcher.py, engine.py), inside namespaces that end with this process.
 """
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import os
@@ -21,7 +19,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import partial
 from pathlib import Path
 from types import TracebackType
-from typing import Self, TypeVar
+from typing import Self
 
 import anyio
 import anyio.to_thread
@@ -57,7 +55,6 @@ from cluster.api.client import ApiClient
 from cluster.errors import ClusterError
 from cluster.objects import Node
 
-T = TypeVar("T")
 Say = Callable[[str], None]
 
 _SIOCGIFFLAGS = 0x8913
@@ -516,7 +513,7 @@ class Lab:
 
     # -- waiting ------------------------------------------------------------------------------------------
 
-    async def wait(self, condition: Callable[[], Awaitable[T]], seconds: float, what: str = "") -> T:
+    async def wait[T](self, condition: Callable[[], Awaitable[T]], seconds: float, what: str = "") -> T:
         """Ask until the answer is true, every 0.25 s; the answer. An API that does not answer yet is no answer.
 
         Raises DeadlineError naming `what` after `seconds`.

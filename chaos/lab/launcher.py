@@ -5,8 +5,6 @@ of every process, interface and mount: the kernel sees to that. This process sta
 engine or of the handle (end of file on standard input, also after SIGKILL), and removes the run directory.
 """
 
-from __future__ import annotations
-
 import errno
 import os
 import select

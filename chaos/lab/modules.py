@@ -1,7 +1,5 @@
 """Loads the kernel modules that labs and tests need, and that Linux does not load on demand."""
 
-from __future__ import annotations
-
 import contextlib
 import subprocess
 from pathlib import Path

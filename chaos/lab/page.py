@@ -1,7 +1,5 @@
 """`vipring ui` for a lab, as a user starts it."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -4,8 +4,6 @@ Everything lies in 198.18.0.0/15 and 2001:2::/48, the benchmarking prefixes (RFC
 of the lab's own. An IPv6 address ends with the number that the IPv4 address beside it has within its network.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network

@@ -1,7 +1,5 @@
 """Cuts and restores a node's power from another shell, through a socket in the running lab's directory."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import AsyncIterator, Iterator

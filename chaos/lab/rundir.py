@@ -1,7 +1,5 @@
 """The directory of a running lab, and what is left of those that were killed."""
 
-from __future__ import annotations
-
 import contextlib
 import fcntl
 import shutil

@@ -1,7 +1,5 @@
 """The control plane of a lab, embedded or real, as its engine starts it."""
 
-from __future__ import annotations
-
 import socket
 from collections.abc import AsyncIterator, Callable
 from contextlib import AbstractAsyncContextManager, asynccontextmanager

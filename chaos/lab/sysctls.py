@@ -4,8 +4,6 @@ Linux copies the host's IPv4 settings into a new namespace, and with net.core.de
 settings too. Ubuntu sets rp_filter, Docker turns forwarding on, and a hardened host ignores redirects.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Run `ip`, `nft` and the like and wait for them without a thread: the lab's processes fork, so they have none."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import tempfile
@@ -54,7 +52,7 @@ def set_sysctl(name: str, value: str, *, namespace: str | None = None) -> None:
 def _memory_file(name: str) -> BinaryIO:
     try:
         return open(os.memfd_create(name), "w+b")
-    except (AttributeError, OSError):  # Python, kernel or seccomp profile lacks it.
+    except AttributeError, OSError:  # Python, kernel or seccomp profile lacks it.
         return tempfile.TemporaryFile()
 
 

@@ -1,19 +1,14 @@
 """Wait for something to come true: ask again and again until a deadline."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable
-from typing import TypeVar
 
 import anyio
 
 from chaos.lab.errors import DeadlineError
 
-T = TypeVar("T")
 
-
-async def wait(
+async def wait[T](
     condition: Callable[[], Awaitable[T]],
     seconds: float,
     what: str = "",

@@ -1,7 +1,5 @@
 """The cases of --arp-limit: the switch counts each port's ARP frames while one node owns five Services."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import sys

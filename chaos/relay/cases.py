@@ -1,7 +1,5 @@
 """The cases: what is done to the cluster while clients use it, and what the relay promises for each."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """The cases of a DNS server: a node dies while a client sends single datagrams to port 53, each from a new port."""
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -1,7 +1,5 @@
 """What the cases of `--cordon-is-maintenance` in nodes.py do: set the flag, cordon nodes, and drain and reboot one."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import sys

@@ -1,7 +1,5 @@
 """The cases in which an edit of a Service moves its address. The node that ranks first has no Pod."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import AsyncIterator
 from typing import Final

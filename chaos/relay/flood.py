@@ -3,8 +3,6 @@
 `python -m chaos.relay.flood` measures it beside --relay=off.
 """
 
-from __future__ import annotations
-
 import argparse
 import sys
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The cases of the grace period: a short interruption breaks no connection, and a death leaves none hanging."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import signal

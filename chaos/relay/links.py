@@ -1,7 +1,5 @@
 """Cases in which the owner loses a carrier, for the variants with `layout` or `second_network`."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import AsyncIterator, Callable

@@ -3,8 +3,6 @@
 An address leaves an owner with a lossy cable, and stays under faults that look alike.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import sys

@@ -3,8 +3,6 @@
 They play reboots, drains, restarts of a node's daemons, and Helm's commands.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import re

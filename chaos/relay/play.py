@@ -1,7 +1,5 @@
 """Play one case on a site: start the clients, act, wait until the Service is whole, and count."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import os

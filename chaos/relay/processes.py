@@ -1,7 +1,5 @@
 """The processes of a site's speakers, as the machine sees them."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

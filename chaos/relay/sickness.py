@@ -1,7 +1,5 @@
 """The cases of a node that is neither healthy nor dead: its cable loses packets, or its processes stop."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import signal

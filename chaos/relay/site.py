@@ -1,7 +1,5 @@
 """A lab with real Kubernetes, vipring, Pods on the nodes and Services in front of them. Many cases share one."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import re
@@ -11,10 +9,9 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Collection, Iter
 from dataclasses import dataclass, replace
 from ipaddress import ip_address
 from pathlib import Path
-from typing import Final, Literal
+from typing import Final, Literal, override
 
 import msgspec
-from typing_extensions import override
 
 from chaos import install, layouts, planned_owners, released
 from chaos.errors import ChaosError

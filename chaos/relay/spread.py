@@ -3,8 +3,6 @@
 Played without the annotation they are the baseline, which breaks their promises.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import signal

@@ -1,7 +1,5 @@
 """Measurements of a site at rest: who gets new connections, the rate of downloads, and the cost of a packet."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import statistics
@@ -10,10 +8,9 @@ import time
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from ipaddress import IPv4Network, IPv6Network
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, override
 
 import msgspec
-from typing_extensions import override
 
 from chaos.errors import ChaosError
 from chaos.family import Family

@@ -1,7 +1,5 @@
 """A flood of SYNs at a Service of a second namespace, which fills that namespace's client list. IPv4 only."""
 
-from __future__ import annotations
-
 import contextlib
 import re
 import sys

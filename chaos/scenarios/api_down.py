@@ -3,8 +3,6 @@
 The ring must still detect a dead node.
 """
 
-from __future__ import annotations
-
 import time
 
 import anyio

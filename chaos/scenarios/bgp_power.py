@@ -3,8 +3,6 @@
 Traffic fails over by a floating next hop, by BFD, or when one of the router's timers expires.
 """
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Mapping
 from dataclasses import replace

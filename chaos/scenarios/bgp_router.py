@@ -1,7 +1,5 @@
 """A BGP router restarts, resets its sessions, stalls, or gets the routes of hundreds of Services at once."""
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Awaitable, Callable, Iterator

@@ -1,7 +1,5 @@
 """Behind a BGP router, speakers restart, or a node leaves or returns. The client must lose no echo."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator, Mapping
 from dataclasses import replace

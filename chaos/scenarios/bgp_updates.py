@@ -3,8 +3,6 @@
 Beside its echoes, the client opens TCP connections, so the relay runs.
 """
 
-from __future__ import annotations
-
 import signal
 import time
 from dataclasses import replace

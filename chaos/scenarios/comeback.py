@@ -1,7 +1,5 @@
 """Nodes return after a power cut or a network partition. The measurement begins with their return."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """The owner's speaker and responder hardly get any CPU: they stall for 90 of every 100 ms."""
 
-from __future__ import annotations
-
 from chaos.instruments import recorder_figures
 from chaos.scenarios.acts.pods import renew_speakers
 from chaos.scenarios.model import ALWAYS, Scenario

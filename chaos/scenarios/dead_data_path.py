@@ -3,8 +3,6 @@
 The ring is not affected, because it runs on the management network.
 """
 
-from __future__ import annotations
-
 import signal
 from dataclasses import replace
 from typing import Final

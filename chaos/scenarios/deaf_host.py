@@ -3,8 +3,6 @@
 The client can learn the new owner only from a unicast request.
 """
 
-from __future__ import annotations
-
 import anyio
 
 from chaos.lab.network.awkward import dropped, run

@@ -3,8 +3,6 @@
 The node is then uncordoned, and gets a new backend.
 """
 
-from __future__ import annotations
-
 import time
 from typing import Final
 

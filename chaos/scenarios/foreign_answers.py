@@ -1,7 +1,5 @@
 """The owner loses power while a switch, other nodes' kernels or a foreign host answer for its addresses."""
 
-from __future__ import annotations
-
 from chaos.lab.network.awkward import run
 from chaos.lab.plan import ROUTER, ROUTER6, STRANGER
 from chaos.scenarios.acts.segment import (

@@ -1,7 +1,5 @@
 """The owner's speaker, its responder or both stall for some time, and then resume."""
 
-from __future__ import annotations
-
 import signal
 from collections.abc import Collection
 from contextlib import suppress

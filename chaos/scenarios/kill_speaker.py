@@ -1,7 +1,5 @@
 """The owner's speaker is killed, while its node and the other Pods keep running."""
 
-from __future__ import annotations
-
 import signal
 
 from chaos.lab.settings import LabSettings

@@ -1,7 +1,5 @@
 """The owner's data link loses its carrier for a few seconds. The ring uses that link or another network."""
 
-from __future__ import annotations
-
 import time
 
 import anyio

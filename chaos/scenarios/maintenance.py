@@ -1,7 +1,5 @@
 """The owner's Node gets the label for maintenance, and loses it again."""
 
-from __future__ import annotations
-
 import time
 from typing import Final
 

@@ -1,7 +1,5 @@
 """A scenario defines a fault, its set-up and clean-up, and the limits that its figures must keep."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 

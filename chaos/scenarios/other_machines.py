@@ -1,7 +1,5 @@
 """A foreign host uses a VIP, or the switch clears the padding of ARP frames, which holds their signatures."""
 
-from __future__ import annotations
-
 import signal
 import time
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """The owner, or several nodes at once, lose power. They stop sending without notice, and their links stay up."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Mapping
 from dataclasses import replace

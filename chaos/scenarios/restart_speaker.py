@@ -1,7 +1,5 @@
 """One speaker gets SIGTERM and restarts, or all do so in a rolling update."""
 
-from __future__ import annotations
-
 import signal
 import time
 

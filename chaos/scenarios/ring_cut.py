@@ -1,7 +1,5 @@
 """The ring's port is blocked on one node or on all, while the data path works. That must move no address."""
 
-from __future__ import annotations
-
 import signal
 import sys
 import time

@@ -1,7 +1,5 @@
 """Packets of the ring are lost at random, at every node; the data path loses none."""
 
-from __future__ import annotations
-
 import time
 
 import anyio

@@ -3,8 +3,6 @@
 Its cable loses many frames, or its processes freeze while its kernel answers.
 """
 
-from __future__ import annotations
-
 import time
 from typing import Final
 

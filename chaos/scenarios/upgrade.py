@@ -1,7 +1,5 @@
 """The latest release is upgraded to the current version by a rolling update, and then rolled back."""
 
-from __future__ import annotations
-
 import time
 from functools import partial
 from typing import Final

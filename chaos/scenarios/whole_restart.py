@@ -1,7 +1,5 @@
 """Every node loses power at once and gets it back."""
 
-from __future__ import annotations
-
 import time
 
 import anyio

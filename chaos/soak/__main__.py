@@ -1,7 +1,5 @@
 """`python -m chaos.soak`: play random rounds for a while, and report broken invariants and growth."""
 
-from __future__ import annotations
-
 import argparse
 import itertools
 import math

@@ -1,7 +1,5 @@
 """What operators and tenants do: maintenance, updates, and changes of Services, Pods and resources."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

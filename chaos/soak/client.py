@@ -3,8 +3,6 @@
 It reads one request a line from standard input, and answers each with one line of JSON.
 """
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import socket

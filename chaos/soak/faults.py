@@ -1,7 +1,5 @@
 """Faults of nodes, networks and processes. Each ends by itself, and raises AbsentError if its target is absent."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

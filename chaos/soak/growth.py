@@ -1,7 +1,5 @@
 """Measures the spared node's speaker and controller after each round, and judges their growth."""
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Iterator, Sequence

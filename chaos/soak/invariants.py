@@ -1,7 +1,5 @@
 """What must hold when all faults have ended. Each check yields a sentence for whatever is wrong at this moment."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections import Counter, defaultdict

@@ -1,7 +1,5 @@
 """Looks for crashes in the logs of vipring's containers."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path

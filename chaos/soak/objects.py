@@ -1,7 +1,5 @@
 """The objects of the soak's cluster: pools, advertisements, Services and their Pods. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from ipaddress import ip_address, ip_network

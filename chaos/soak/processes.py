@@ -1,7 +1,5 @@
 """The processes on the lab's nodes, as the machine sees them."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

@@ -1,7 +1,5 @@
 """Plays one round: the steps under traffic, the wait for the invariants, and a planned move."""
 
-from __future__ import annotations
-
 import os
 import time
 from collections.abc import AsyncIterator, Collection

@@ -1,7 +1,5 @@
 """The relay's nftables tables on a node, as the kernel has them."""
 
-from __future__ import annotations
-
 import re
 import time
 from collections.abc import Iterator, Mapping

@@ -1,7 +1,5 @@
 """Draws the rounds of a seed, and reads those of an earlier run."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Collection
 from pathlib import Path

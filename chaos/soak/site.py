@@ -3,15 +3,13 @@
 It is a lab with Kubernetes' own API server, controller manager and kube-proxy.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import sys
 import time
 from collections import defaultdict
 from collections.abc import AsyncIterator, Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import anyio
 import msgspec
@@ -32,8 +30,6 @@ from chaos.soak import client, objects
 from chaos.soak.objects import DEFAULT, NODES, SYSTEM, Backend, Spec
 from chaos.stage import Stage
 from cluster.errors import ClusterError
-
-T = TypeVar("T")
 
 _API_AWAY_S: Final = 90.0
 _START_S: Final = 240.0
@@ -60,7 +56,7 @@ class Client:
         self._requests = process.stdin
         self._answers = BufferedByteReceiveStream(process.stdout)
 
-    async def ask(self, request: client.Request, answer: type[T]) -> T:
+    async def ask[T](self, request: client.Request, answer: type[T]) -> T:
         """Send a request, and wait for its answer. Only one task may ask at a time."""
         await self._requests.send(msgspec.json.encode(request) + b"\n")
         return msgspec.json.decode(await self._answers.receive_until(b"\n", 1 << 24), type=answer)

@@ -1,7 +1,5 @@
 """What a schedule consists of. It is stored as JSON, one round a line."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Literal

@@ -1,7 +1,5 @@
 """What the cases do to the website, and what they measure. All raise ChaosError, LabError or ClusterError."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import os

@@ -1,7 +1,5 @@
 """The cases, with what each promises, and which of them share a lab."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass, field, replace
 from functools import partial

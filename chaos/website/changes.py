@@ -1,7 +1,5 @@
 """What happens to Pods and endpoints during a case, seen by watches. A poll could miss a mark."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import AsyncIterator, Callable, Iterable

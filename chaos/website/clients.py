@@ -1,7 +1,5 @@
 """The website's clients: outside through Traefik, and in a Pod to ClusterIPs."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import json

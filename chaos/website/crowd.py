@@ -3,8 +3,6 @@
 Each is behind a Service that has real endpoints on the other nodes.
 """
 
-from __future__ import annotations
-
 import signal
 from datetime import UTC, datetime
 from typing import Final

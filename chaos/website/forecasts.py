@@ -1,7 +1,5 @@
 """Asks `vipring forecast` as a user does, and compares its classes with what clients saw."""
 
-from __future__ import annotations
-
 import math
 import sys
 from collections.abc import Mapping

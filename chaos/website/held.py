@@ -1,7 +1,5 @@
 """Runs the clients of chaos/instruments/heldconnections.py, and reads what became of their connections."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import tempfile

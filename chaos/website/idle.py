@@ -1,7 +1,5 @@
 """Idle connections from every node to every other, and which of them a fault has broken."""
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 from collections import Counter

@@ -1,7 +1,5 @@
 """How many connections the speakers say that they have reset."""
 
-from __future__ import annotations
-
 import json
 import sys
 import time

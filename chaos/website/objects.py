@@ -1,7 +1,5 @@
 """The Kubernetes objects of the website: nginx behind Ingresses, Traefik, two tiers, and Pods for clients."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime

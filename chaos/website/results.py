@@ -1,7 +1,5 @@
 """What one run of a case leaves."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from enum import StrEnum
 from typing import Final

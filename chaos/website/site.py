@@ -1,7 +1,5 @@
 """A lab with real kubelets, vipring's chart and the website."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random

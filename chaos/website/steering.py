@@ -3,8 +3,6 @@
 All functions raise ChaosError, LabError or ClusterError.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from typing import Any, Final

@@ -3,8 +3,6 @@
 All functions raise ChaosError, LabError or ClusterError.
 """
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import AsyncIterator, Sequence

@@ -3,8 +3,6 @@
 It works with MetalLB too. All functions raise ChaosError, LabError or ClusterError.
 """
 
-from __future__ import annotations
-
 import contextlib
 import itertools
 import json

@@ -3,20 +3,14 @@
 Times are monotonic seconds. The caller also passes wall-clock time, because the API needs RFC 3339 timestamps.
 """
 
-from __future__ import annotations
-
 import random
 from collections import OrderedDict
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Any, Final, TypeAlias, TypeVar
-
-from typing_extensions import override
+from typing import Any, Final, override
 
 from cluster.api.pace import Rate
 from cluster.objects import Object, ObjectMeta
-
-T = TypeVar("T")
 
 MAX_PENDING: Final = 4096
 """The most Events with the same `reason` that may be queued. They take about 3 MB."""
@@ -85,8 +79,8 @@ class Repeat(Object, frozen=True):
     last_timestamp: str
 
 
-Labels: TypeAlias = tuple[tuple[str, str], ...]
-Key: TypeAlias = tuple[str, str, str, str, str, str, str, Labels]
+type Labels = tuple[tuple[str, str], ...]
+type Key = tuple[str, str, str, str, str, str, str, Labels]
 
 
 @dataclass(frozen=True, slots=True)
@@ -329,7 +323,7 @@ def _try_take_token(share: _Share, key: tuple[str, str, str, str], now: float) -
     return after is not None
 
 
-def _oldest(entries: Mapping[Any, T]) -> T:
+def _oldest[T](entries: Mapping[Any, T]) -> T:
     return next(iter(entries.values()))
 
 

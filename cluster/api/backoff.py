@@ -4,8 +4,6 @@ Full jitter (a uniform draw between zero and the exponential ceiling) spreads a 
 same API server over the whole interval.
 """
 
-from __future__ import annotations
-
 import random
 from typing import Final
 

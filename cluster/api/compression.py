@@ -3,8 +3,6 @@
 Pure.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterator
 from typing import Final

@@ -4,10 +4,8 @@ Existing connections to the dead server hang, and for some seconds so does a sha
 staggered connections are opened, and the first that gets a response is used.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
-from typing import Final, Never, TypeAlias
+from typing import Final, Never
 
 import anyio
 
@@ -23,7 +21,7 @@ With a higher value, TLS handshakes on a busy CPU slow each other down, and each
 lower one, attempts that go to a dead server hold up the others.
 """
 _GROWTH: Final = 1.3
-_Work: TypeAlias = Callable[[ApiClient], Awaitable[object]]
+type _Work = Callable[[ApiClient], Awaitable[object]]
 
 
 class Connections:

@@ -1,7 +1,5 @@
 """Limits how often an object is rewritten while another program keeps overwriting it. Pure; times are monotonic."""
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Collection

@@ -3,8 +3,6 @@
 Environment variables come in as a mapping, so that nothing here depends on the process it runs in.
 """
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Mapping
 from contextlib import suppress
@@ -78,7 +76,7 @@ class TokenFile:
         before = self._token
         try:
             self._read()
-        except (OSError, CredentialsError):
+        except OSError, CredentialsError:
             return False
         return self._token != before
 

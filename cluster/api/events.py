@@ -1,7 +1,5 @@
 """Posts v1 Events without blocking the caller. It does the I/O for `aggregation.EventQueue`."""
 
-from __future__ import annotations
-
 import random
 import time
 from datetime import UTC, datetime

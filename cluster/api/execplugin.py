@@ -4,8 +4,6 @@ The package `kubernetes` is not used for this, because it hides a plugin's promp
 never renews a certificate.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess
@@ -150,7 +148,7 @@ def _credential_in(output: bytes, api_version: str) -> Credential:
     """Decode a plugin's output. Raises a ValueError whose text quotes none of it, because it may hold a secret."""
     try:
         answer = msgspec.json.decode(output, type=_Answer)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         answer = _Answer()
     if (answer.api_version, answer.kind) != (api_version, _KIND):
         raise ValueError(f"printed no {_KIND} of {api_version}")

@@ -1,7 +1,5 @@
 """Reads credential files that may be rotated at run time: tokens, CAs and certificates."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from cluster.errors import CredentialsError

@@ -1,7 +1,5 @@
 """Checks a certificate's issuer by signature, whereas OpenSSL matches names and serial numbers. Pure."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from cryptography import x509
@@ -26,7 +24,7 @@ def signed(certificate: bytes, issuer: bytes, now: datetime) -> bool:
         if hashed is not None and hashed.name in _WEAK_HASHES:
             return False
         leaf.verify_directly_issued_by(ca)
-    except (ValueError, TypeError, InvalidSignature, x509.DuplicateExtension):
+    except ValueError, TypeError, InvalidSignature, x509.DuplicateExtension:
         return False
     return True
 

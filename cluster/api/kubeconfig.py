@@ -4,15 +4,13 @@ kubeconfig).
 Environment variables come in as a mapping, so that nothing here depends on the process it runs in.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from types import MappingProxyType
-from typing import Final, TypeVar
+from typing import Final
 from urllib.parse import quote, urlsplit, urlunsplit
 
 import msgspec
@@ -268,16 +266,13 @@ def _tls(
     )
 
 
-_Entry = TypeVar("_Entry", _NamedCluster, _NamedUser, _NamedContext)
-
-
-def _find(
+def _find[Entry: (_NamedCluster, _NamedUser, _NamedContext)](
     files: Sequence[tuple[Path, _Kubeconfig]],
-    entries: Callable[[_Kubeconfig], Sequence[_Entry]],
+    entries: Callable[[_Kubeconfig], Sequence[Entry]],
     name: str,
     where: str,
     what: str,
-) -> tuple[Path, _Entry]:
+) -> tuple[Path, Entry]:
     for base, file in files:
         for entry in entries(file):
             if entry.name == name:

@@ -27,8 +27,6 @@ The machines meet in one place: an interruption that has lasted too long becomes
 before each new attempt (`before_retry`), and when an answer ends the interruption (`handle`).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import Enum, auto
 from typing import Final

@@ -1,7 +1,5 @@
 """Rate limits: a token bucket, and the pace of a client after a 429. Pure: the caller passes the time."""
 
-from __future__ import annotations
-
 import math
 from dataclasses import dataclass
 from typing import Final

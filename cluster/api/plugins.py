@@ -1,12 +1,8 @@
 """Runs a kubeconfig's `auth-provider` through the Python package `kubernetes`."""
 
-from __future__ import annotations
-
 import logging  # noqa: TID251  (the package `kubernetes` reports a failed login only through logging)
 from collections.abc import Callable, Sequence
-from typing import Protocol
-
-from typing_extensions import override
+from typing import Protocol, override
 
 from cluster.errors import CredentialsError
 from cluster.text import shown

@@ -1,7 +1,5 @@
 """Which proxy the environment names for an API server, by the rules of Go's golang.org/x/net/http/httpproxy. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import suppress
 from ipaddress import ip_address, ip_network

@@ -1,12 +1,10 @@
 """The list-and-watch loop for one kind of object. It sends the requests that `watch.ListWatch` decides on."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections import deque
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
-from typing import Generic, Never, TypeVar, assert_never
+from typing import Never, assert_never
 
 import anyio
 import anyio.lowlevel
@@ -31,8 +29,6 @@ from cluster.api.watch import (
 from cluster.api.wire import Read, Watchable
 from cluster.errors import ApiError, ClusterError
 
-T = TypeVar("T", bound=Watchable)
-
 _CHANGES_PER_ITERATION = 200
 """How many changes are passed to the handler before yielding to the event loop.
 
@@ -42,7 +38,7 @@ _SELECTOR_REFUSED = frozenset({400, 414, 431})
 """The HTTP statuses for a field that the API server cannot select by, and for a URL that is too long for a proxy."""
 
 
-class Reflector(Generic[T]):
+class Reflector[T: Watchable]:
     """Keeps `store` in sync with the API server, and calls a handler for each object that has changed.
 
     `page_limit` is the page size of lists. `on_trouble` is called for failures, recoveries and skipped objects, for

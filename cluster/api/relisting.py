@@ -4,8 +4,6 @@ Each of N speakers lists about N objects, so the API server's load grows with th
 (docs/decisions/075-restore.md#the-cost-of-the-lists).
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sized
 from typing import Final

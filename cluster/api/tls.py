@@ -5,8 +5,6 @@ OpenSSL finds the issuer by name and serial number, whereas Go checks signatures
 a name, as during a rotation, or if a CA was renewed with the same key. `ClientTls.vouch` handles these cases.
 """
 
-from __future__ import annotations
-
 import base64
 import binascii
 import re
@@ -201,6 +199,6 @@ def certificates(pem: bytes) -> list[bytes]:
 def _try_to_trust(context: ssl.SSLContext, certificate: bytes) -> bool:
     try:
         context.load_verify_locations(cadata=certificate)
-    except (ssl.SSLError, ValueError):
+    except ssl.SSLError, ValueError:
         return False
     return True

@@ -1,14 +1,11 @@
 """Connections to one API server: a pool of them for each TLS context in use."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Callable, Iterator, Sequence
 from datetime import datetime
-from typing import Any, Final
+from typing import Any, Final, override
 
 import httpx2
-from typing_extensions import override
 
 from cluster.api.credentials import Access
 from cluster.api.tls import ClientTls, client_context
@@ -139,7 +136,7 @@ class Transport(httpx2.AsyncBaseTransport):
             raise CredentialsError(
                 f"{where}: a SOCKS proxy needs the Python package socksio beside vipring"
             ) from None
-        except (ValueError, httpx2.InvalidURL):
+        except ValueError, httpx2.InvalidURL:
             # Hide the original error, because it may contain part of the proxy's password.
             raise CredentialsError(
                 f"{where}: must be an http, https or socks5 URL, as http://HOST:PORT"

@@ -11,15 +11,12 @@ ERROR event, means that the version is too old and a new list is needed.
 request comes next.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from enum import Enum, auto
 from http import HTTPStatus
 from types import MappingProxyType
-from typing import Generic, TypeAlias, TypeVar
 
 import msgspec
 
@@ -44,8 +41,6 @@ from cluster.api.wire import (
 )
 from cluster.errors import ApiError, ApiFault, BadResponseError, CertificateError, ClusterError
 from cluster.objects import Identity
-
-T = TypeVar("T", bound=Watchable)
 
 MAX_LINE_BYTES = MAX_OBJECT_BYTES
 WATCH_TIMEOUT_S = (240, 320)
@@ -101,7 +96,7 @@ class Synced:
 
 
 @dataclass(frozen=True, slots=True)
-class Upserted(Generic[T]):
+class Upserted[T: Watchable]:
     """An object was added or changed. `old` is its previous version, or None if it is new."""
 
     obj: T
@@ -109,7 +104,7 @@ class Upserted(Generic[T]):
 
 
 @dataclass(frozen=True, slots=True)
-class Deleted(Generic[T]):
+class Deleted[T: Watchable]:
     """The object is gone; this is its last known version."""
 
     obj: T
@@ -152,9 +147,9 @@ class ObjectSkipped:
     error: str
 
 
-Change: TypeAlias = Synced | Upserted[T] | Deleted[T]
-Request: TypeAlias = RequestPage | OpenWatch | CloseWatch
-Output: TypeAlias = Request | Change[T] | Trouble | Recovered | ObjectSkipped
+type Change[T: Watchable] = Synced | Upserted[T] | Deleted[T]
+type Request = RequestPage | OpenWatch | CloseWatch
+type Output[T: Watchable] = Request | Change[T] | Trouble | Recovered | ObjectSkipped
 
 
 @dataclass(eq=False, slots=True)
@@ -177,7 +172,7 @@ class _State(Enum):
     WAITING = auto()
 
 
-class ListWatch(Generic[T]):
+class ListWatch[T: Watchable]:
     """The list-and-watch state machine for one kind of object.
 
     Call `start` once, then drain `take_outputs` after every input. `store` maps `namespace/name` to the cached

@@ -3,11 +3,9 @@
 Error messages quote only a limited amount of the input.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator
-from typing import Generic, Protocol, TypeAlias, TypeVar
+from typing import Protocol
 
 import msgspec
 
@@ -32,8 +30,7 @@ class Watchable(Protocol):
         """metadata of the object."""
 
 
-T = TypeVar("T")
-Read: TypeAlias = Callable[[msgspec.Raw], T | None]
+type Read[T] = Callable[[msgspec.Raw], T | None]
 """Decodes an object, or returns None if it should not be cached. It may raise msgspec's errors."""
 
 MAX_OBJECT_BYTES = 16 * 2**20
@@ -64,7 +61,7 @@ class Skipped(msgspec.Struct, frozen=True):
     error: str
 
 
-class Page(msgspec.Struct, Generic[T], frozen=True):
+class Page[T](msgspec.Struct, frozen=True):
     """One page of a list; `skipped` are the objects that did not decode.
 
     `next_limit` is the number of objects to ask for next at most, since a page must fit MAX_OBJECT_BYTES. It is 0 if
@@ -107,12 +104,12 @@ class WatchEvent(msgspec.Struct, frozen=True):
     object: msgspec.Raw = msgspec.Raw(b"null")
 
 
-def decoded(data: bytes | msgspec.Raw, model: type[T], what: str) -> T:
+def decoded[T](data: bytes | msgspec.Raw, model: type[T], what: str) -> T:
     """Decode JSON as the type `model`. Bad input raises a BadResponseError whose message begins with `what`."""
     return decoded_by(msgspec.json.Decoder(model), data, what)
 
 
-def decoded_by(decoder: msgspec.json.Decoder[T], data: bytes | msgspec.Raw, what: str) -> T:
+def decoded_by[T](decoder: msgspec.json.Decoder[T], data: bytes | msgspec.Raw, what: str) -> T:
     """Decode JSON with an existing decoder, which halves the time for small values. Raises BadResponseError."""
     try:
         return _at_any_depth(decoder.decode, data)
@@ -120,7 +117,7 @@ def decoded_by(decoder: msgspec.json.Decoder[T], data: bytes | msgspec.Raw, what
         raise BadResponseError(f"{what}: {one_line(str(error))}") from error
 
 
-def _at_any_depth(decode: Callable[[msgspec.Raw], T], data: bytes | msgspec.Raw) -> T:
+def _at_any_depth[T](decode: Callable[[msgspec.Raw], T], data: bytes | msgspec.Raw) -> T:
     try:
         return decode(msgspec.Raw(data))
     except RecursionError:
@@ -139,7 +136,7 @@ def _without_managed_fields(data: bytes) -> Iterator[bytes]:
     yield data[start:]
 
 
-def read_or_skip(read: Read[T], raw: msgspec.Raw) -> T | Skipped | None:
+def read_or_skip[T](read: Read[T], raw: msgspec.Raw) -> T | Skipped | None:
     """Decode an object with `read`, or return a `Skipped` with the error if that fails."""
     try:
         return _at_any_depth(read, raw)
@@ -148,7 +145,7 @@ def read_or_skip(read: Read[T], raw: msgspec.Raw) -> T | Skipped | None:
         return Skipped(metadata.key if metadata else "", f"{name_of(raw)}: {one_line(str(error))}")
 
 
-def decode_in_batches(data: bytes, read: Read[T], what: str) -> Iterator[Page[T] | None]:
+def decode_in_batches[T](data: bytes, read: Read[T], what: str) -> Iterator[Page[T] | None]:
     """Decode a list page in steps. Yields None whenever the caller should let other tasks run, and the page last."""
     try:
         page = _LIST.decode(data)
@@ -176,7 +173,7 @@ def decode_in_batches(data: bytes, read: Read[T], what: str) -> Iterator[Page[T]
     yield Page(items, page.metadata.resource_version, page.metadata.continue_, tuple(skipped), fitting)
 
 
-def next_limit(page: Page[T], limit: int) -> int:
+def next_limit[T](page: Page[T], limit: int) -> int:
     """Return the size of the next page: `limit`, or less if this page's objects were large."""
     return min(limit, page.next_limit or limit)
 

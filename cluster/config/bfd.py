@@ -4,8 +4,6 @@ An out-of-range value is clamped, not refused. A stored ConfigMap may contain an
 pools too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

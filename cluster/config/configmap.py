@@ -4,8 +4,6 @@ Errors are one line: the path of the field, MetalLB's wording where it has one (
 internal/config/config.go), and what is allowed.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Sequence
 from types import MappingProxyType

@@ -7,10 +7,8 @@ follow aliases without bound. This module consumes the C parser's events one by 
 `cluster.yamlbounds`. Merge keys (`<<`) and aliases work as in YAML 1.1.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import Final, TypeAlias
+from typing import Final
 
 import yaml
 
@@ -33,7 +31,7 @@ _TAG_PREFIX = "tag:yaml.org,2002:"
 _TAGS = frozenset(_TAG_PREFIX + kind for kind in ("str", "int", "bool", "null", "map", "seq", "float"))
 
 
-Tree: TypeAlias = "dict[str, Tree] | list[Tree] | Scalar | None"
+type Tree = "dict[str, Tree] | list[Tree] | Scalar | None"
 
 
 def load_document(text: str, named: Callable[[str], str] = shown) -> Tree:

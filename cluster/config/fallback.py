@@ -3,8 +3,6 @@
 That is what it applied last, and the copy that the controller stores (docs/decisions/130-invalid-pools.md).
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterable, Iterator
 

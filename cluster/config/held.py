@@ -4,8 +4,6 @@ While a pool or an advertisement is invalid, it may be the successor of a delete
 announced as before. The controller stores the records, so that a speaker that starts elects the same owners.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable, Iterable, Mapping
 

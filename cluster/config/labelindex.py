@@ -3,17 +3,13 @@
 The indexes only narrow down the candidates. `Selector.matches` makes the final decision.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import Generic, TypeAlias, TypeVar
 
 from cluster.config.selectors import Selector
 
-T = TypeVar("T")
-Labels: TypeAlias = Mapping[str, str]
-_Label: TypeAlias = tuple[str, str | None]
+type Labels = Mapping[str, str]
+type _Label = tuple[str, str | None]
 """A label's key and value. The value None matches any value."""
 
 
@@ -32,7 +28,7 @@ def _has(labels: Labels) -> list[_Label]:
     return [*labels.items(), *((key, None) for key in labels)]
 
 
-class SelectorIndex(Generic[T]):
+class SelectorIndex[T]:
     """An index that finds the items whose selectors match given labels. An item without selectors always matches."""
 
     def __init__(self, items: Iterable[tuple[T, Collection[Selector]]]) -> None:

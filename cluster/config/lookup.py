@@ -1,19 +1,15 @@
 """Finds the network that contains an address, by binary search."""
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections.abc import Iterable, Sequence
-from typing import Generic, TypeAlias, TypeVar
 
 from cluster.address import Address, Network, by_number
 
-T = TypeVar("T")
-Bound: TypeAlias = tuple[int, int]
+type Bound = tuple[int, int]
 """The first or last address of a network, as (IP version, integer value)."""
 
 
-class Lookup(Generic[T]):
+class Lookup[T]:
     """Maps an address to the value stored for its network.
 
     The networks must not overlap. The configuration parser refuses pools that do.

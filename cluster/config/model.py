@@ -1,23 +1,21 @@
 """The validated configuration as immutable values, independent of the format in which it was written."""
 
-from __future__ import annotations
-
 import types
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address
 from itertools import accumulate
-from typing import ClassVar, Literal, TypeAlias
+from typing import ClassVar, Literal
 
 from cluster.address import Address, Network
 from cluster.config.labelindex import SelectorIndex
 from cluster.config.lookup import Bound, Lookup, bounds, place
 from cluster.config.selectors import Selector
 
-PoolProtocol: TypeAlias = Literal["layer2", "bgp"]
-Source: TypeAlias = Literal["configmap", "resources"]
+type PoolProtocol = Literal["layer2", "bgp"]
+type Source = Literal["configmap", "resources"]
 """How a configuration is written: as MetalLB's ConfigMap up to v0.12, or as its later `metallb.io` resources."""
-LargeCommunity: TypeAlias = tuple[int, int, int]
+type LargeCommunity = tuple[int, int, int]
 """A BGP large community: three 32-bit numbers (RFC 8092)."""
 
 
@@ -100,7 +98,7 @@ class BgpAdvertisement:
         )
 
 
-Advertisement: TypeAlias = Layer2Advertisement | BgpAdvertisement
+type Advertisement = Layer2Advertisement | BgpAdvertisement
 
 
 @dataclass(frozen=True, slots=True)

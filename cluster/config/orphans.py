@@ -5,8 +5,6 @@ orphan is refused. A configuration from `metallb.io` resources is applied anyway
 GRACE_S, in case another pool follows (docs/decisions/039-grace-period.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Derives the TCP MD5 key from a configured BGP password (docs/decisions/041-passwords-and-line-breaks.md)."""
 
-from __future__ import annotations
-
 from typing import Final
 
 MAX_KEY_BYTES: Final = 80

@@ -3,8 +3,6 @@
 Error messages never quote a value: if a password's line lacks a space or a quote, YAML makes it part of another field.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Mapping
 from ipaddress import IPv4Address

@@ -3,8 +3,6 @@
 The setting is an annotation because MetalLB refuses a ConfigMap with an unknown key.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterable
 from typing import Final

@@ -1,7 +1,5 @@
 """Parses ConfigMap annotations whose value is a list of pool names."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Entries of a pool's `addresses`: CIDRs and ranges, and whether any two overlap."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from collections.abc import Iterable, Iterator, Sequence

@@ -3,8 +3,6 @@
 The controller, the speakers and `vipring plan` share this code.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 from typing import Final

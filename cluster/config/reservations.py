@@ -1,7 +1,5 @@
 """Evaluates the pools' `serviceAllocation`: which pools a Service may use, and in which order. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from itertools import takewhile
 

@@ -3,8 +3,6 @@
 The names are those of MetalLB v0.9 to v0.12. A pool's `priority` is vipring's addition.
 """
 
-from __future__ import annotations
-
 import re
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """Parsers and validators for common configuration values: numbers, BGP communities, durations and labels."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

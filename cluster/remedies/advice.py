@@ -1,7 +1,5 @@
 """Fills a remedy's template with the names of the objects that it is about. Pure."""
 
-from __future__ import annotations
-
 import enum
 import re
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """The remedies for a Service that gets no address, or only one of its two."""
 
-from __future__ import annotations
-
 from cluster.remedies.advice import Remedy
 
 

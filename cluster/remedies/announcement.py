@@ -1,7 +1,5 @@
 """The remedies for an address that nobody announces, or that clients may not reach."""
 
-from __future__ import annotations
-
 from cluster.remedies.advice import Remedy
 
 

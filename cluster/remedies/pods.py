@@ -1,7 +1,5 @@
 """The remedies for vipring's own Pods, if Kubernetes cannot create or start them."""
 
-from __future__ import annotations
-
 from cluster.remedies.advice import Remedy
 
 

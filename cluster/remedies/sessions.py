@@ -1,7 +1,5 @@
 """The remedies for a BGP session that does not come up."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from cluster.remedies.advice import Advice, Remedy

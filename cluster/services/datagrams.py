@@ -1,7 +1,5 @@
 """Finds a Service's UDP ports whose datagrams are independent of each other, so that any Pod may get one. Pure."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from cluster.annotations import SINGLE_DATAGRAMS, port_list

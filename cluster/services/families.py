@@ -1,12 +1,10 @@
 """Determines the IP families in which a Service needs a load balancer address."""
 
-from __future__ import annotations
-
-from typing import Literal, TypeAlias
+from typing import Literal
 
 from cluster.objects import Service
 
-Version: TypeAlias = Literal[4, 6]
+type Version = Literal[4, 6]
 
 
 def version_in(text: str) -> Version:

@@ -1,7 +1,5 @@
 """Builds the controller's list of Services for `/status?view=services`, which `vipring status` checks. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Iterator, Sequence
 from itertools import chain, islice
 from typing import Final

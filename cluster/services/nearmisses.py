@@ -1,7 +1,5 @@
 """Annotations and labels that vipring would read, if they were spelt or placed a little differently. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from difflib import SequenceMatcher
 from functools import lru_cache

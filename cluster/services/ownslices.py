@@ -1,7 +1,5 @@
 """Tracks which EndpointSlices a speaker needs, and builds selectors for only those. slicewatch.py does the I/O."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Container, Iterable
 from itertools import islice
 from typing import Final, NamedTuple

@@ -3,12 +3,10 @@
 It has at most 24 KiB, where 65,535 ports as objects would take 30 MB in the controller. Pure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
-from typing import Final, TypeAlias
+from typing import Final
 
-Port: TypeAlias = tuple[str, int]
+type Port = tuple[str, int]
 """Protocol (TCP, UDP, SCTP) and number of a service port."""
 
 _PROTOCOLS: Final = ("TCP", "UDP", "SCTP")

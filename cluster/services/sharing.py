@@ -1,7 +1,5 @@
 """The annotation with which Services share one address."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from cluster.annotations import SHARING_ANNOTATIONS

@@ -4,8 +4,6 @@ For a new Service, the watch resumes with one more name in its selector, and the
 continues during that list, so that a large list delays no other Service's endpoints.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Container
 from functools import partial

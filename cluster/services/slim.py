@@ -3,8 +3,6 @@
 Anyone who may create a Service can fill it with megabytes, which every speaker and controller would keep in memory.
 """
 
-from __future__ import annotations
-
 import hashlib
 import sys
 from collections.abc import Container, Mapping

@@ -1,7 +1,5 @@
 """Writing Service.status.loadBalancer through the /status subresource."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import Any

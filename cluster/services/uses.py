@@ -3,8 +3,6 @@
 kube-proxy sends such an address's traffic to that Service, so the address is not free.
 """
 
-from __future__ import annotations
-
 from enum import StrEnum
 from functools import lru_cache, partial
 from typing import Final, NamedTuple

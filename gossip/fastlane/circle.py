@@ -5,11 +5,11 @@ import hashlib
 from collections.abc import Iterable, Iterator
 from functools import lru_cache
 from itertools import islice
-from typing import Final, TypeAlias
+from typing import Final
 
 WATCHERS: Final = 3
 
-_Place: TypeAlias = tuple[bytes, str]
+type _Place = tuple[bytes, str]
 
 
 @lru_cache(maxsize=16384)

@@ -21,7 +21,7 @@ class Spread(msgspec.Struct, frozen=True):
     max: float | None
 
     @classmethod
-    def of(cls, values: Sequence[float]) -> "Spread":
+    def of(cls, values: Sequence[float]) -> Spread:
         """Compute the statistics of `values`."""
         if not values:
             return cls(0, None, None, None, None, None)

@@ -51,7 +51,7 @@ class Bounds:
     """
 
     @classmethod
-    def of(cls, config: SwimConfig, members: int, rejoin_s: float, *, moves: bool = False) -> "Bounds":
+    def of(cls, config: SwimConfig, members: int, rejoin_s: float, *, moves: bool = False) -> Bounds:
         """Compute the bounds for a ring whose applications rejoin missing members every `rejoin_s` seconds.
 
         Args:

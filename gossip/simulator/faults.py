@@ -6,13 +6,13 @@ can be printed, replayed and minimised.
 
 import random
 from collections.abc import Sequence
-from typing import Annotated, Final, Literal, TypeAlias, get_args
+from typing import Annotated, Final, Literal, get_args
 
 import msgspec
 
 from gossip.simulator.network import Bursts, Latency, Network, Seconds, Share
 
-Choice: TypeAlias = (
+type Choice = (
     Annotated[int, msgspec.Meta(ge=1)]
     | Annotated[str, msgspec.Meta(pattern="^(100|[1-9]?[0-9])%$")]
     | tuple[str, ...]
@@ -102,7 +102,7 @@ class Drift(LastingFault, frozen=True, tag="drift"):
     rate: Annotated[float, msgspec.Meta(ge=0.5, le=2.0)] = 1.01
 
 
-AnyFault: TypeAlias = Crash | Leave | Restart | Partition | Lose | Disturb | Stall | Starve | Drift
+AnyFault = Crash | Leave | Restart | Partition | Lose | Disturb | Stall | Starve | Drift
 """Any fault that a plan file may contain."""
 KINDS: Final = tuple(str(kind.__struct_config__.tag) for kind in get_args(AnyFault))
 """The valid values of a fault's field `kind`."""

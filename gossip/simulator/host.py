@@ -19,7 +19,7 @@ class FarEnd:
 
     __slots__ = ("arrives", "host", "life", "number")
 
-    def __init__(self, host: "Host", number: int) -> None:
+    def __init__(self, host: Host, number: int) -> None:
         self.host = host
         self.life = host.life
         self.number = number

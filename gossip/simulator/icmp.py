@@ -39,7 +39,7 @@ class Icmp:
             return False
         return not self._simulation.draw_loss(source.link, target.link)
 
-    def _arrive(self, host: Host, read: "partial[None]") -> None:
+    def _arrive(self, host: Host, read: partial[None]) -> None:
         if host.node is not None:
             self._simulation.arrive(host, read)
 

@@ -88,7 +88,7 @@ class Link:
             self._switches_at = start + rng.expovariate(1.0 / mean)
         return self._bad and rng.random() < bursts.loss
 
-    def carries_streams_to(self, other: "Link") -> bool:
+    def carries_streams_to(self, other: Link) -> bool:
         """Whether TCP data can flow between this link and `other`."""
         deaf = max(self.loss_in, self.loss_out, other.loss_in, other.loss_out) >= 1.0
         return self.side == other.side and not deaf

@@ -9,7 +9,7 @@ its declaration.
 from collections.abc import Callable, Mapping
 from enum import IntEnum
 from functools import lru_cache
-from typing import Annotated, Final, NamedTuple, TypeAlias, TypeVar, cast
+from typing import Annotated, Final, NamedTuple, cast
 
 import msgpack
 import msgspec
@@ -171,7 +171,7 @@ class User(Struct, frozen=True):
     payload: bytes
 
 
-PacketMessage: TypeAlias = Ping | IndirectPing | Ack | Nack | Suspect | Alive | Dead | User
+type PacketMessage = Ping | IndirectPing | Ack | Nack | Suspect | Alive | Dead | User
 """What may arrive in a datagram, once unwrapped."""
 
 
@@ -368,9 +368,6 @@ MAP_MAX: Final = 128
 """The most entries in a received msgpack map, so that a few bytes cannot declare millions of items."""
 
 
-T = TypeVar("T", bound=Struct)
-
-
 def encode(message: Struct) -> bytes:
     """The bytes of a message: type byte (none for NodeState) and map; a user message is its type byte and payload."""
     if isinstance(message, User):
@@ -415,7 +412,7 @@ def _of_sender(addr: bytes, port: int, name: str) -> tuple[bytes, bytes]:
     return whole[:head], whole[head + len(_pack("")) + len(_SEQ_KEY) + len(_pack(0)) :]
 
 
-def decode_map(data: bytes | memoryview, struct: type[T]) -> T:
+def decode_map[T: Struct](data: bytes | memoryview, struct: type[T]) -> T:
     """Read the msgpack body of one struct; bytes after it are ignored.
 
     Raises:
@@ -432,7 +429,7 @@ def decode_map(data: bytes | memoryview, struct: type[T]) -> T:
     return from_object(body, struct)
 
 
-def from_object(body: object, struct: type[T]) -> T:
+def from_object[T: Struct](body: object, struct: type[T]) -> T:
     """Check what msgpack unpacked (with raw bytes for texts) and build the struct.
 
     Raises:
@@ -492,7 +489,7 @@ def _usual(kind: int, body: bytes) -> Ping | Ack | None:
             addr = bytes(ping.source_addr)
             if _SHORT_TEXT <= addr[0] <= _SHORT_TEXT + _ADDR_MAX_SIZE:
                 return Ping(ping.seq, ping.node, addr[1:], ping.source_port, ping.source_node)
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
+    except msgspec.MsgspecError, UnicodeDecodeError, RecursionError:
         pass
     return None
 

@@ -1,7 +1,7 @@
 """Encodes TCP streams, and decodes them incrementally (memberlist net.go, security.go)."""
 
 from collections.abc import Callable, Sequence
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import msgpack
 
@@ -45,7 +45,7 @@ class PushPull(NamedTuple):
     user_state: bytes
 
 
-StreamMessage: TypeAlias = PushPull | Ping | Ack | User | ErrorReply
+type StreamMessage = PushPull | Ping | Ack | User | ErrorReply
 
 _MAPS: Final[dict[int, type[Struct]]] = {
     MessageType.PING: Ping,

@@ -5,8 +5,6 @@ is stopped only after BGP's TCP connection has closed, and a new BGP connection 
 session has ended (docs/decisions/025).
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple

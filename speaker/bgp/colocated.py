@@ -4,8 +4,6 @@ A router allows one session for each address: it refuses the second or closes th
 connections shows the other daemon, and needs no privilege.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import os
 import re

@@ -3,8 +3,6 @@
 A speaker knows only its own sessions, so each Event speaks only of its node.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple, Protocol
 

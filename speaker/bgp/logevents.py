@@ -1,7 +1,5 @@
 """Builds the log events of BGP sessions, under MetalLB's names. Sans-IO."""
 
-from __future__ import annotations
-
 from announcer.bgp.session import Changed, State
 from speaker.bgp.peer import PeerSession
 from speaker.logevents import Fields, Line

@@ -1,7 +1,5 @@
 """Prometheus metrics of BGP and BFD, under MetalLB's names."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping
 from typing import TYPE_CHECKING, Final
 

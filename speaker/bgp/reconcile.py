@@ -1,7 +1,5 @@
 """Reconciles this node's BGP sessions with the configuration, and updates their routes in small batches."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial

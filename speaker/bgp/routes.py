@@ -1,7 +1,5 @@
 """Turns announced addresses into routes, for the sessions, `vipring plan` and `vipring explain`. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from ipaddress import ip_network

@@ -3,8 +3,6 @@
 It reads their metrics or /status, or else their ServiceBGPStatus objects.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Computes which BGP sessions a node needs, and which edits of a peer end one. Pure, so `vipring plan` can use it."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections import Counter
 from collections.abc import Iterable, Mapping

@@ -4,8 +4,6 @@ Such Pods stay listed after a quick reboot, or if this node has the only API ser
 node's own service proxy would send connections to them.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator
 from collections.abc import Set as AbstractSet

@@ -1,12 +1,10 @@
 """Whether this node reaches the Pods of other nodes, by TCP SYNs to the endpoints of Services. Sans-IO."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from ipaddress import ip_address
 from itertools import islice, zip_longest
-from typing import Final, TypeAlias
+from typing import Final
 
 from announcer.relay.probes import EndpointAddress, Kind, Probe, version_of
 from cluster.objects import EndpointSlice
@@ -37,7 +35,7 @@ REST_S: Final = 5.0
 Pod routes appear one by one after a boot, but a broken node may never reply.
 """
 
-Targets: TypeAlias = Mapping[tuple[str, int], Sequence[EndpointAddress]]
+type Targets = Mapping[tuple[str, int], Sequence[EndpointAddress]]
 """The endpoints to try, by node and IP version."""
 
 

@@ -5,8 +5,6 @@ loss is confirmed by probing a ClusterIP where possible. The node then leaves it
 proxy works again, however long that takes (docs/decisions/079-a-node-that-cannot-forward.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Set as AbstractSet
 from typing import Final
 

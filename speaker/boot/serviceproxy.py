@@ -3,8 +3,6 @@
 Every proxy serves that Service. It needs no Pod network, no NetworkPolicy selects it, and no tenant can change it.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 from contextlib import suppress

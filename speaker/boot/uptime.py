@@ -29,7 +29,7 @@ def uptime_s() -> float:
         return uptime
     try:
         return uptime - min(_address_stamps(), default=0.0)
-    except (OSError, ValueError, KeyError, struct.error):
+    except OSError, ValueError, KeyError, struct.error:
         return uptime
 
 

@@ -5,8 +5,6 @@ Meanwhile the node may still announce addresses that no other node can. If such 
 the wait, its connections are reset.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from collections.abc import Set as AbstractSet
 from typing import Final

@@ -1,7 +1,5 @@
 """Applies the selectors of a pool's advertisements to a Service and to the nodes. Pure."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Collection, Iterable, Mapping
 from itertools import combinations

@@ -1,9 +1,7 @@
 """Anycast addresses, which every eligible node announces for ECMP, and which of them this node announces. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Hashable, Iterable, Iterator
-from typing import Final, TypeAlias
+from typing import Final
 
 from cluster.address import Address
 from election.anycast import announces, announcing_nodes
@@ -12,7 +10,7 @@ from election.election import Election
 from election.model import Reason, ServiceView
 from election.order import Order, ranks_first
 
-Alike: TypeAlias = dict[Hashable, frozenset[str]]
+type Alike = dict[Hashable, frozenset[str]]
 """A cache of announcing nodes, keyed by the Service properties that determine them. Any node change voids it."""
 
 

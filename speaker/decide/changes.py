@@ -1,7 +1,5 @@
 """The result of one batch of decisions, as the announcers get it. Pure."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Mapping
 from dataclasses import dataclass, field

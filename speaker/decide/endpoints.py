@@ -3,8 +3,6 @@
 Above MAX_ENDPOINTS it keeps a summary, so that the cost of a slice's change depends only on that slice's size.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Container
 

@@ -3,15 +3,11 @@
 docs/decisions/039-grace-period.md has the reasons. Times are monotonic seconds.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import math
 from collections.abc import Iterator, Mapping, Sequence
 from ipaddress import ip_network
-from typing import Final
-
-from typing_extensions import override
+from typing import Final, override
 
 from cluster.address import Address, Network
 from cluster.annotations import FROM_POOL, reserved_addresses

@@ -1,7 +1,5 @@
 """Passes a change of the ring's members to the election in steps, so that no batch computes too many hashes. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping
 from typing import NamedTuple
 

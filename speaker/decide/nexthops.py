@@ -5,8 +5,6 @@ owner). Nodes that advertise the next hop are preferred. If a Service uses sprea
 the owner must relay its packets to nodes with endpoints, so nodes without a working relay then rank last.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 from ipaddress import ip_address

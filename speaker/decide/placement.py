@@ -3,8 +3,6 @@
 Each can be intended. Pure.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from cluster.address import Address, Network

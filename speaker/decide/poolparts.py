@@ -1,7 +1,5 @@
 """Names the part of a pool whose addresses need the same interfaces. Pure."""
 
-from __future__ import annotations
-
 from typing import NamedTuple
 
 from cluster.address import Address

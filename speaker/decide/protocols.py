@@ -1,7 +1,5 @@
 """The protocols that a speaker announces addresses with. Pure."""
 
-from __future__ import annotations
-
 from typing import Final
 
 LAYER2: Final = "layer2"

@@ -2,8 +2,6 @@
 
 # ruff: noqa: D102 - the implementation has the docstrings
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 from collections.abc import Set as AbstractSet
 from typing import Protocol

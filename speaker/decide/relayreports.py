@@ -5,11 +5,9 @@ must relay them to a neighbour, or they are lost. Each node tests by probes whic
 publish the result because other nodes cannot observe it.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Iterable, Mapping
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 UNPROVEN_S: Final = 0.5
 """How long a neighbour with a relay may stay unverified before this node reports that it cannot relay there.
@@ -45,7 +43,7 @@ class RelayReport(NamedTuple):
 
 NO_RELAY: Final = RelayReport()
 
-RelayReports: TypeAlias = Mapping[str, RelayReport | None]
+type RelayReports = Mapping[str, RelayReport | None]
 """The relay state of each ring member, by name. None for MetalLB's speakers."""
 
 

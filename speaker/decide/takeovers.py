@@ -4,11 +4,9 @@ Without the relay, the next owner's service proxy resets the open TCP connection
 bring them back. So such a move waits for the grace period (docs/decisions/128-takeover-waits.md).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from cluster.address import Address, Network
 from cluster.objects import Service
@@ -33,7 +31,7 @@ really failed.
 WARMUP_S: Final = 2.5
 """How much longer it keeps those whose endpoints serve again, but still rank last (speaker/decide/warmup.py)."""
 
-Unrelayed: TypeAlias = Collection[int] | None
+type Unrelayed = Collection[int] | None
 """The IP versions in which a member has no relay. None if it takes no part in these waits (`Meta.unrelayed`)."""
 
 

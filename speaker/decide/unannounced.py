@@ -1,7 +1,5 @@
 """Finds the pool addresses of Services that no node announces. Sans-IO."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from typing import Final, NamedTuple
 

@@ -3,8 +3,6 @@
 Pure.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterable
 from itertools import chain

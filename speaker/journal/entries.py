@@ -1,12 +1,8 @@
 """The JSON schema of /journal. Times are seconds since the speaker started, by its monotonic clock."""
 
-from __future__ import annotations
-
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import msgspec
-
-T = TypeVar("T")
 
 LOGS: Final = ("claims", "local", "sightings", "members", "unannounced")
 """The names of a journal's logs.
@@ -76,7 +72,7 @@ class UnannouncedEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaul
     services: tuple[str, ...] = ()
 
 
-class Part(msgspec.Struct, Generic[T], frozen=True):
+class Part[T](msgspec.Struct, frozen=True):
     """Consecutive entries of one journal log, as part of a /journal response. `first` is the first entry's number.
 
     A full log drops its oldest entries, but is complete after the time `since`. `more` is true if further entries can

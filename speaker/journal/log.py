@@ -1,7 +1,5 @@
 """A log of bounded size, kept as JSON so that serving it costs only a copy. Pure."""
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass, field
 from typing import Final

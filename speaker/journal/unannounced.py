@@ -1,7 +1,5 @@
 """Finds the moments at which an address loses or regains its last announcement, on layer 2 or by BGP. Sans-IO."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from functools import cache
 from typing import TYPE_CHECKING, Final

@@ -1,7 +1,5 @@
 """Posts Events on Services whose address another host also uses. Sans-IO."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Final
 

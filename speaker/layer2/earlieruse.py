@@ -3,8 +3,6 @@
 The responders' own memory ends when all speakers restart. docs/internals/address-conflicts.md has the rules.
 """
 
-from __future__ import annotations
-
 from cluster.address import Address
 from cluster.annotations import reserved_addresses
 from cluster.objects import Service

@@ -3,8 +3,6 @@
 Imports almost nothing, since the list is needed before the responder is forked.
 """
 
-from __future__ import annotations
-
 import os
 
 from announcer.errors import ResponderError

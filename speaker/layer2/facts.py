@@ -1,7 +1,5 @@
 """What a responder process has reported, and which prefixes its lost links affect. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from ipaddress import ip_network

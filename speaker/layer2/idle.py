@@ -4,8 +4,6 @@ Until then, this speaker sends no NDP. Other speakers may still elect it for an 
 not loaded. The address's old owner then waits 75 s for it to take over, and stops answering.
 """
 
-from __future__ import annotations
-
 
 class IdleResponder:
     """Discards all commands. `Claims.wake` later sends the whole state to the real responder."""

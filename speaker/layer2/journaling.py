@@ -1,7 +1,5 @@
 """Turns a responder's reports into entries of the speaker's journal. Sans-IO."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Prometheus metrics of the claims and the responder."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric

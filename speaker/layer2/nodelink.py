@@ -5,8 +5,6 @@ cable is unplugged, a network manager removes the node IP, so other nodes cannot
 node would keep attracting the Services' traffic over Wi-Fi.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterable
 from typing import Final

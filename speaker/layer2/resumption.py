@@ -5,8 +5,6 @@ withdrawal is logged late, so `serviceAnnounced` and `serviceWithdrawn` still al
 is affected: status, metrics, Events and the journal show every interruption.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

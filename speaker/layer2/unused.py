@@ -1,7 +1,5 @@
 """Decides when the counters and caches of an address that nothing uses any more are deleted. Sans-IO."""
 
-from __future__ import annotations
-
 from collections import OrderedDict
 from collections.abc import Iterable
 from typing import Final

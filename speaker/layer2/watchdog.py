@@ -1,7 +1,5 @@
 """Detects a stalled responder by the commands that it leaves unread. A stalled process cannot report that itself."""
 
-from __future__ import annotations
-
 import fcntl
 import sys
 import termios
@@ -24,7 +22,7 @@ def unread(descriptor: int) -> int:
     answer = bytearray(4)
     try:
         fcntl.ioctl(descriptor, termios.TIOCOUTQ, answer)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return 0
     return int.from_bytes(answer, sys.byteorder)
 

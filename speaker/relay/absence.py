@@ -1,7 +1,5 @@
 """Tells a relay that lastingly cannot keep connections from one that is only starting or briefly hindered. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Tracks the connections that a node in maintenance still carries, and reports when the last has ended. Sans-IO."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Final
 

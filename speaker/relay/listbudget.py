@@ -3,8 +3,6 @@
 Some versions of kube-proxy in nftables mode read all set elements at each sync, so large sets slow them down.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from typing import Final

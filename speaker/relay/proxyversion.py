@@ -1,11 +1,9 @@
 """Reads the version of this node's kube-proxy from its metrics. The Node's field kubeProxyVersion is wrong or empty."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable, Collection, Iterable
 from contextlib import suppress
-from typing import Final, TypeAlias
+from typing import Final
 
 import anyio
 import httpx2
@@ -13,7 +11,7 @@ import httpx2
 from cluster.api.tls import client_context
 from speaker.relay.listbudget import ListBudget
 
-Reader: TypeAlias = Callable[[Iterable[str]], Awaitable[str]]
+type Reader = Callable[[Iterable[str]], Awaitable[str]]
 
 INTERVAL_S: Final = 300.0
 """The interval between requests for kube-proxy's version. Each makes kube-proxy collect all its metrics."""

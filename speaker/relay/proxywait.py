@@ -5,8 +5,6 @@ many clusters have no kube-proxy at all, so the speaker waits only if another ri
 has the rules for one IP version is not booting, and may simply lack the other. speaker/boot/wait.py limits the wait.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 
 from cluster.address import Address

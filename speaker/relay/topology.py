@@ -1,7 +1,5 @@
 """Which Nodes are on which of this node's segments. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Container, Iterable, Mapping
 from ipaddress import IPv4Interface, IPv6Interface

@@ -4,8 +4,6 @@ A node first advertises in the ring that its server is not ready. It yields the 
 no such thing, so a fault of all servers moves nothing (docs/decisions/122-api-address.md).
 """
 
-from __future__ import annotations
-
 import math
 from typing import Final
 

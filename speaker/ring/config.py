@@ -1,7 +1,5 @@
 """Builds the ring's settings from MetalLB's memberlist file and flags (metallb internal/speakerlist/speakerlist.go)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Final

@@ -1,7 +1,5 @@
 """A hold-down time that doubles while a fault keeps returning. Sans-IO."""
 
-from __future__ import annotations
-
 import math
 
 

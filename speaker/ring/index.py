@@ -1,15 +1,11 @@
 """A mapping that can also be read by value. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Hashable
 from collections.abc import Set as AbstractSet
-from typing import Final, Generic, TypeVar
-
-T = TypeVar("T", bound=Hashable)
+from typing import Final
 
 
-class Index(Generic[T]):
+class Index[T: Hashable]:
     """One value for each name, and the names for each value. Only `put` changes the two mappings."""
 
     def __init__(self) -> None:

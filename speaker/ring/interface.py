@@ -1,7 +1,5 @@
 """What the parts of a speaker can ask of its ring, and tell it. speaker/ring/shell.py has the two implementations."""
 
-from __future__ import annotations
-
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Mapping
 from typing import TYPE_CHECKING, Final

@@ -5,8 +5,6 @@ one peer names that peer in its ring metadata. A node yields only if it is named
 to its gateway, because the fault could be in an uplink that all other nodes share (decision 117).
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Mapping
 from typing import Final

@@ -5,8 +5,6 @@ isolated one. Clients follow the latest gratuitous ARP, so the larger side must 
 (docs/decisions/079-a-node-that-cannot-forward.md).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from speaker.ring.members import SpeakerPods

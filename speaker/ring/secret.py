@@ -1,7 +1,5 @@
 """Rereads the ring's secret from disk periodically, so that a changed Secret needs no restart."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path

@@ -3,8 +3,6 @@
 Times are monotonic seconds.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final, NamedTuple
 

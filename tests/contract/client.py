@@ -1,7 +1,5 @@
 """A plain HTTP client for the suite; it shares no code with vipring's own."""
 
-from __future__ import annotations
-
 import json
 import ssl
 import time

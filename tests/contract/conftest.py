@@ -6,8 +6,6 @@ Service addresses of both IP families, IPv4 first. All objects are made in names
 its end.
 """
 
-from __future__ import annotations
-
 import os
 import random
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """Starts the embedded API server as a process, for whoever needs one by URL."""
 
-from __future__ import annotations
-
 import contextlib
 import select
 import subprocess

@@ -1,7 +1,5 @@
 """Custom kinds and Leases, as far as vipring relies on them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

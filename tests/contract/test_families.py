@@ -1,7 +1,5 @@
 """IP families of Services in a dual-stack cluster whose first family is IPv4 (--service-cluster-ip-range with both)."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 from typing import Any
 

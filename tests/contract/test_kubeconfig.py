@@ -1,7 +1,5 @@
 """One kubeconfig, two clients: an API server sees the same of vipring as of kubectl, or neither gets through."""
 
-from __future__ import annotations
-
 import base64
 import os
 import shutil

@@ -1,7 +1,5 @@
 """The embedded API server as kubectl sees it. Any kubectl from 1.20 on must pass."""
 
-from __future__ import annotations
-
 import http.server
 import json
 import subprocess
@@ -9,11 +7,10 @@ import threading
 import time
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, override
 
 import pytest
 import yaml
-from typing_extensions import override
 
 from tests.contract.client import DEADLINE_S, Api, Obj
 from tests.contract.kubectl import Kubectl

@@ -1,7 +1,5 @@
 """Lists: selectors, pages, versions."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.contract.client import CORE, Api, Obj, config_map, service

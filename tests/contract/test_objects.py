@@ -1,7 +1,5 @@
 """Creating, reading, replacing and deleting objects."""
 
-from __future__ import annotations
-
 import base64
 import copy
 

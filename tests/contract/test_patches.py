@@ -1,7 +1,5 @@
 """The four kinds of patches."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.contract.client import (

@@ -1,7 +1,5 @@
 """Tables, discovery and the life of a namespace."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.contract.client import CORE, TABLE, Api, Obj, config_map, eventually, service

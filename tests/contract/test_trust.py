@@ -1,7 +1,5 @@
 """Which API servers are trusted: exactly those that kubectl trusts, each asked over the same certificates."""
 
-from __future__ import annotations
-
 import base64
 import os
 import shutil

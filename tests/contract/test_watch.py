@@ -1,7 +1,5 @@
 """Watches: from a version, from nothing, with selectors, bookmarks, and versions that are too old."""
 
-from __future__ import annotations
-
 import itertools
 import json
 import time

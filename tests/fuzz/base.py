@@ -7,12 +7,12 @@ import random
 import re
 from abc import ABC, abstractmethod
 from collections.abc import Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from gossip.errors import DecodeError
 from tests.fuzz.mutation import mutated
 
-Script: TypeAlias = tuple[bytes, ...]
+type Script = tuple[bytes, ...]
 _DIGITS: Final = re.compile(r"\d+")
 
 

@@ -3,9 +3,7 @@
 import math
 from collections import defaultdict
 from collections.abc import Sequence
-from typing import Final
-
-from typing_extensions import override
+from typing import Final, override
 
 from gossip.fastconfig import FastLaneConfig
 from gossip.fastlane.probes import Way

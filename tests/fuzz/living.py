@@ -4,9 +4,7 @@ import random
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace
-from typing import Final
-
-from typing_extensions import override
+from typing import Final, override
 
 from gossip.config import SwimConfig
 from gossip.errors import DecodeError, UsageError

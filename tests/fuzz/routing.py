@@ -3,8 +3,7 @@
 import re
 from ipaddress import IPv4Address, ip_network
 from random import Random
-
-from typing_extensions import override
+from typing import override
 
 from announcer.bfd import packet as bfd
 from announcer.bgp.outgoing import Outgoing, Route

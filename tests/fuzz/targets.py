@@ -1,9 +1,7 @@
 """What is fuzzed: the decoders, and with them the members of living.py and fastmember.py."""
 
 from collections.abc import Sequence
-from typing import Final
-
-from typing_extensions import override
+from typing import Final, override
 
 from gossip.config import SwimConfig
 from gossip.errors import DecodeError

@@ -7,11 +7,11 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from typing import override
 
 import anyio
 import anyio.abc
 import pytest
-from typing_extensions import override
 
 from gossip.context import Context
 from gossip.errors import RejectReason

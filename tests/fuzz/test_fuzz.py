@@ -2,9 +2,9 @@
 
 import os
 import random
+from typing import override
 
 import pytest
-from typing_extensions import override
 
 from gossip.config import SwimConfig
 from gossip.fastlane.circle import Circle

@@ -1,6 +1,6 @@
 """Makes tests/fixtures/packets: what real members send each other, decrypted.
 
-Run as `python -m tests.interop.capture [NAME ...]` (root, Go 1.25 or later, serf, tcpdump). Three members of each
+Run as `python -m tests.interop.capture [NAME ...]` (root, Go 1.27 or later, serf, tcpdump). Three members of each
 program form a ring on hosts of their own, say everything there is to say, and tcpdump listens at the bridge. Of every
 shape of datagram and stream the first ones are kept.
 """

@@ -12,12 +12,12 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 from pathlib import Path
+from typing import override
 
 import anyio
 import anyio.abc
 import pytest
 from anyio.streams.text import TextReceiveStream
-from typing_extensions import override
 
 from gossip.meta import Meta
 from tests.interop.network import Network
@@ -47,14 +47,14 @@ def build(version: str) -> Path:
     go = shutil.which("go", path=os.environ["PATH"] + os.pathsep + "/usr/local/go/bin")
     if go is None:
         pytest.fail(
-            "go is missing; install Go 1.25 or later: sudo apt-get install golang-go (that of Debian 12 is too old)"
+            "go is missing; install Go 1.27 or later: sudo apt-get install golang-go (that of Debian 12 is too old)"
         )
     program = BUILD / f"memberlist-{version}"
     module = [] if version == NEWEST else [f"-modfile={version}.mod"]
     command = [go, "build", *module, "-o", str(program), "."]
     done = subprocess.run(command, cwd=SOURCE, capture_output=True, text=True, check=False)
     if done.returncode:
-        pytest.fail(f"memberlist {version} cannot be built (Go 1.25 or later is needed):\n{done.stderr}")
+        pytest.fail(f"memberlist {version} cannot be built (Go 1.27 or later is needed):\n{done.stderr}")
     return program
 
 

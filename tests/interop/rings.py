@@ -7,10 +7,10 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Container, Itera
 from contextlib import ExitStack, asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import override
 
 import anyio
 import anyio.abc
-from typing_extensions import override
 
 from tests.interop.network import Network, network
 from tests.interop.peers import KEY, Memberlist, Ours, Peer, Serf

@@ -6,10 +6,10 @@ The others are MetalLB before and since v0.14.
 import re
 import time
 from pathlib import Path
+from typing import override
 
 import anyio
 import pytest
-from typing_extensions import override
 
 from gossip.wire.keyring import derive_key
 from tests.interop.network import Network, network

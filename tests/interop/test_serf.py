@@ -8,7 +8,6 @@ import subprocess
 from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
 from pathlib import Path
-from typing import TypeVar
 
 import anyio
 import anyio.abc
@@ -30,8 +29,6 @@ CONFIG = replace(
     SwimConfig.local(), delegate_protocol_min=2, delegate_protocol_max=5, delegate_protocol_version=5
 )
 SERF_TAGS = b"\xff\x80"
-
-T = TypeVar("T")
 
 
 @pytest.fixture
@@ -108,7 +105,7 @@ def ours(key: bytes = KEY) -> Ring:
     )
 
 
-async def take_event(of: Ring, kind: type[T], wanted: Callable[[T], bool] = lambda _: True) -> T:
+async def take_event[T](of: Ring, kind: type[T], wanted: Callable[[T], bool] = lambda _: True) -> T:
     with anyio.fail_after(PATIENCE_S):
         async for happened in of.events:
             if isinstance(happened, kind) and wanted(happened):

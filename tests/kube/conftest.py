@@ -3,8 +3,6 @@
 A whole lab gets its own by `LabSettings(kubernetes="real")`.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 

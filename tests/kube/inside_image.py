@@ -56,7 +56,7 @@ def tracebacks_have_files_and_lines() -> None:
         manual.entry(None)
     except AttributeError:
         frame = traceback.extract_tb(sys.exc_info()[2])[-1]
-    assert frame.filename == "/venv/lib/python3.11/site-packages/vipring/manual.py"
+    assert frame.filename == "/venv/lib/python3.15/site-packages/vipring/manual.py"
     assert frame.lineno > manual.entry.__code__.co_firstlineno
     assert frame.colno is None
 

@@ -25,7 +25,7 @@ def test_removed_fields_go_and_those_of_another_manager_stay(api, kubectl):
         peer(f"holdTime: 9s, password: x, {RACK}", "applied"),
     )
     change = pool(name="applied"), bgp("communities: ['1:2']", "applied"), peer(name="applied")
-    predicted = config(*map(applied, before, change))
+    predicted = config(*map(applied, before, change, strict=True))
     after = apply("gitops", *change)
     for each in after:
         kubectl("delete", each["kind"], "applied", "-n", NAMESPACE)

@@ -1,7 +1,5 @@
 """One controller process outlives what a real API server does to it. No address changes, and none is given twice."""
 
-from __future__ import annotations
-
 import signal
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """The manual's installation from plain manifests on a real Kubernetes, and what its service accounts then ask for."""
 
-from __future__ import annotations
-
 import itertools
 import os
 import re

@@ -3,8 +3,6 @@
 The API server is real.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -3,8 +3,6 @@
 This tests the README's installation, the signatures and SBOMs, and the other architecture's image.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re
@@ -279,7 +277,7 @@ async def test_the_manuals_commands_verify_and_give_sboms_with_all_packages(rele
         assert debs.keys() == debian_packages(architecture)
         licences = {name: one["licenseDeclared"] for (name, _), one in debs.items()}
         assert "GPL-2.0" in licences["libnftables1"]
-        assert "Apache-2.0" in licences["libssl3"]
+        assert "Apache-2.0" in licences["libssl3t64"]
         assert f"arch={architecture}" in json.dumps(sbom)
 
 
@@ -304,7 +302,7 @@ def debian_packages(architecture: str) -> set[tuple[str, str]]:
         name for name in unlisted if not name.startswith(("/venv/", "/var/", "/etc/", "/usr/local/"))
     ] == []
     assert [name for name in programs if not re.fullmatch(r"python[\d.]*|.*vipring", name)] == []
-    assert {"libc6", "libnftables1", "libssl3", "python3.11-minimal"} <= found.keys()
+    assert {"libc6", "libnftables1", "libssl3t64", "python3.15-minimal"} <= found.keys()
     return set(found.items())
 
 
@@ -498,7 +496,7 @@ async def test_the_foreign_image_loads_its_libraries_and_the_hosts_bytecode(emul
 
 
 async def test_the_foreign_image_runs_plan(emulated: Program) -> None:
-    shipped = "/venv/lib/python3.11/site-packages/vipring/manifests"
+    shipped = "/venv/lib/python3.15/site-packages/vipring/manifests"
     files = ["-f", f"{shipped}/example-resources.yaml", "-f", f"{shipped}/example-nginx.yaml"]
     output = await python(emulated, "/venv/bin/vipring", "plan", *files)
     assert ["default/nginx", "192.168.1.240"] in [line.split()[:2] for line in output.splitlines()]

@@ -1,7 +1,5 @@
 """The lab that the tests of one file share, where the file has none of its own."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 import pytest

@@ -3,8 +3,6 @@
 The functions named `inside_…` run in namespaces of their own. With `-s`, they print the figures of each route.
 """
 
-from __future__ import annotations
-
 import select
 import socket
 import ssl

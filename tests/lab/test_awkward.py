@@ -4,8 +4,6 @@ It has the ring's network apart, a switch that suppresses ARP and NDP, a host th
 container.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """A watch on a dead API server is noticed by the kernel's keep-alive, long before the watch would end by itself."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

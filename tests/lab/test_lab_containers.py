@@ -1,7 +1,5 @@
 """The local test cluster: containers run as their objects say."""
 
-from __future__ import annotations
-
 import os
 import signal
 import time

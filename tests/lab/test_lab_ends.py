@@ -1,7 +1,5 @@
 """The local test cluster: nothing is left of it however it ends, and it needs no root."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

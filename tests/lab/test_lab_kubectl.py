@@ -1,7 +1,5 @@
 """kubectl against the lab with vipring installed in it: what an owner of a cluster types every day."""
 
-from __future__ import annotations
-
 import json
 import os
 import shutil

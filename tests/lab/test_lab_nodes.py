@@ -1,7 +1,5 @@
 """The local test cluster: nodes die, are cut off, and come back."""
 
-from __future__ import annotations
-
 import os
 import time
 from functools import partial

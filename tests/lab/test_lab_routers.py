@@ -1,7 +1,5 @@
 """BGP routers of the lab: a client behind them reaches Services whose addresses nodes announce."""
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import AsyncIterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The local test cluster: DaemonSets cover the nodes, and Services reach their Pods."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from typing import get_args

@@ -3,8 +3,6 @@
 The lab and the commands run in a network namespace that plays the user's machine, with a default route of its own.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

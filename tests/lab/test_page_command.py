@@ -1,7 +1,5 @@
 """Who may read `vipring ui`, how it ends, and that `vipring lab` prints the address of a page that answers."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """The page behaves like a web page. Chromium reads the recorded power cut from the real command."""
 
-from __future__ import annotations
-
 import re
 from contextlib import AsyncExitStack
 from datetime import datetime

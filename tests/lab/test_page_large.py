@@ -1,7 +1,5 @@
 """The page in Chromium with 100 nodes and 2000 addresses. The server is real, and the cluster is generated."""
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import asynccontextmanager
 from datetime import timedelta

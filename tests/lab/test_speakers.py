@@ -3,8 +3,6 @@
 The functions named `inside_…` run in namespaces of their own, started by the one test at the end of this file.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -3,8 +3,6 @@
 Faults that overlap are played in virtual time, by tests/simulation/announcer/test_storms.py.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import time

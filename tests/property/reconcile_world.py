@@ -1,7 +1,5 @@
 """A reconciler beside a model of an API server that is late, loses events, and is edited by others."""
 
-from __future__ import annotations
-
 import random
 from collections import deque
 from collections.abc import Set as AbstractSet

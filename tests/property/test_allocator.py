@@ -1,7 +1,5 @@
 """The allocator against a plain model that scans every address, after any sequence of requests."""
 
-from __future__ import annotations
-
 from ipaddress import ip_network
 
 from hypothesis import strategies as st

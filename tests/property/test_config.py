@@ -1,7 +1,5 @@
 """Any text is a configuration or a ConfigError; any range is covered exactly; any overlap is found."""
 
-from __future__ import annotations
-
 import ipaddress
 import re
 from itertools import pairwise

@@ -1,7 +1,5 @@
 """The incremental election against one made from scratch, after any sequence of changes."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, ip_network
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """Whatever several controllers write into statuses: no address gets two users that do not share it."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 from hypothesis import given

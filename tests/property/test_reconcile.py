@@ -4,8 +4,6 @@ Random walks rather than a shrinking search: the faults of interest need a dozen
 walks reach and small examples do not. VIPRING_SEED replays one.
 """
 
-from __future__ import annotations
-
 import random
 
 from tests.property.reconcile_world import MOVES, STEPS, World

@@ -3,8 +3,6 @@
 Pools, labels and sharing change, the watch is late, and the controller restarts.
 """
 
-from __future__ import annotations
-
 import random
 from collections import deque
 from ipaddress import ip_address

@@ -3,15 +3,12 @@
 Only Services that may share an address do so, and none waits in vain.
 """
 
-from __future__ import annotations
-
 import random
 from ipaddress import ip_address
 from itertools import combinations
-from typing import Any
+from typing import Any, override
 
 import pytest
-from typing_extensions import override
 
 from controller.service import converge, terms_of
 from tests.property import reconcile_world

@@ -1,7 +1,5 @@
 """Whatever an API server sends, the list-and-watch machine neither raises nor grows nor stops."""
 
-from __future__ import annotations
-
 import random
 
 import msgspec

@@ -3,7 +3,6 @@
 import subprocess
 import sys
 import sysconfig
-import tomllib
 from pathlib import Path
 
 import pytest
@@ -72,21 +71,6 @@ def test_a_libnftables_that_crashes_older_nft_is_refused_with_the_way_out(tmp_pa
         f"image: libnftables {shown} would crash the older nft of kube-proxy, Calico or a node; {WAY_OUT}\n"
     )
     assert not (tmp_path / "image").exists()
-
-
-def test_only_viprings_own_packages_keep_their_docstrings(tmp_path):
-    project = tomllib.loads(Path(image_root.__file__).parents[1].joinpath("pyproject.toml").read_text())
-    own = project["tool"]["hatch"]["build"]["targets"]["wheel"]["only-include"]
-    modules = {name: f"lib/python3/site-packages/{name}/some.py" for name in (*own, "anyio")}
-    for module in modules.values():
-        touch(tmp_path / "venv", module)
-        (tmp_path / "venv" / module).write_text('"""A docstring."""')
-    install(tmp_path / "base", "libnftables1", "1.0.6-2", LIBRARY)
-    assert build(tmp_path).returncode == 0
-    compiled = {
-        name: (tmp_path / "image/venv" / f"{module}c").read_bytes() for name, module in modules.items()
-    }
-    assert [name for name, code in compiled.items() if b"A docstring." in code] == own
 
 
 def test_a_libnftables_of_no_package_is_refused(tmp_path):

@@ -1,7 +1,5 @@
 """Builds docs/reference/cli.md, which lists the commands and flags as the code defines them."""
 
-from __future__ import annotations
-
 import argparse
 import inspect
 import re

@@ -1,7 +1,5 @@
 """The table of generated files. tests/unit/test_generate.py fails while one of them is stale."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final

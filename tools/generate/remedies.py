@@ -1,7 +1,5 @@
 """Writes the tables of remedies into docs/reference/trouble.md, between the page's markers."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

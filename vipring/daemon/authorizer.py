@@ -3,8 +3,6 @@
 Pure: the caller passes the time. A token is identified by its digest. See docs/decisions/074-metrics-with-a-login.md.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import Enum, IntEnum, auto
 from typing import Final

@@ -1,7 +1,5 @@
 """The TLS context of the HTTPS port: MetalLB's --tls-* flags, and a certificate from files or a self-signed one."""
 
-from __future__ import annotations
-
 import re
 import ssl
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Limits a daemon's HTTP connections, so that no client can block the kubelet's probes or exhaust memory."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import ipaddress
@@ -11,9 +9,8 @@ import struct
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, cast
+from typing import TYPE_CHECKING, Final, cast, override
 
-from typing_extensions import override
 from uvicorn.protocols.http.h11_impl import H11Protocol, RequestResponseCycle
 
 from cluster.address import parsed

@@ -1,7 +1,5 @@
 """Flattens the exception groups that task groups raise."""
 
-from __future__ import annotations
-
 
 def leaves(error: BaseException) -> list[BaseException]:
     """The exceptions inside a group, or the exception itself."""

@@ -1,7 +1,5 @@
 """Reads and validates the values of a daemon's flags and environment variables. Imports no third-party library."""
 
-from __future__ import annotations
-
 import argparse
 import ipaddress
 from collections.abc import Mapping, Sequence

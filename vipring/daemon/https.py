@@ -3,8 +3,6 @@
 The module is imported only if the port is configured. No failure here ends the process.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket
@@ -12,7 +10,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from functools import partial
-from typing import Final, cast
+from typing import Final, cast, override
 
 import anyio
 import anyio.abc
@@ -25,7 +23,6 @@ from starlette.middleware import Middleware
 from starlette.requests import Request
 from starlette.responses import PlainTextResponse, Response
 from starlette.routing import Route
-from typing_extensions import override
 from uvicorn.server import ServerState
 
 from cluster.api.client import ApiClient, process_access

@@ -9,9 +9,7 @@ import errno
 import select
 import socket
 from collections.abc import Callable, Mapping
-from typing import Final
-
-from typing_extensions import override
+from typing import Final, override
 
 _PASSED: Final = (
     b"HTTP/1.1 200 OK\r\n"

@@ -1,7 +1,5 @@
 """Asks the kernel whether a TCP connection was opened in this network namespace (sock_diag(7))."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from typing import Final

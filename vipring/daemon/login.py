@@ -1,7 +1,5 @@
 """Decides who may read the pages of a daemon's HTTP port (docs/decisions/133-login.md)."""
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Collection
 from dataclasses import dataclass

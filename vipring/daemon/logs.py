@@ -3,8 +3,6 @@
 Keys: ts (RFC 3339 with nanoseconds, UTC), level, caller (file.py:line), event or op, msg, then the fields.
 """
 
-from __future__ import annotations
-
 import contextlib
 import io
 import logging
@@ -12,7 +10,7 @@ import select
 import sys
 import time
 from collections.abc import MutableMapping
-from typing import Any, BinaryIO, Final, cast
+from typing import Any, BinaryIO, Final, cast, override
 
 import msgspec
 
@@ -22,7 +20,6 @@ sys.modules.setdefault("rich", None)  # type: ignore[arg-type]  # None forbids t
 sys.modules.setdefault("structlog._greenlets", None)  # type: ignore[arg-type]  # None forbids the import
 
 import structlog  # noqa: E402 - rich and greenlet must be blocked first
-from typing_extensions import override  # noqa: E402 - follows the late import of structlog
 
 EventDict = MutableMapping[str, Any]
 

@@ -1,7 +1,5 @@
 """Finds the UID of the process's own Pod, with which callers log in. It needs no API server."""
 
-from __future__ import annotations
-
 import base64
 import json
 from collections.abc import Mapping
@@ -25,5 +23,5 @@ def own_pod_uid(env: Mapping[str, str]) -> str:
     try:
         claims = (SERVICE_ACCOUNT_DIR / "token").read_bytes().split(b".")[1]
         return str(json.loads(base64.urlsafe_b64decode(claims + b"=="))["kubernetes.io"]["pod"]["uid"])
-    except (OSError, ValueError, LookupError, TypeError):
+    except OSError, ValueError, LookupError, TypeError:
         return ""

@@ -1,7 +1,5 @@
 """Rate limits for unauthenticated clients, per address and in total. Pure: the caller passes the time."""
 
-from __future__ import annotations
-
 import math
 
 from cluster.api.pace import Rate

@@ -1,7 +1,5 @@
 """A speaker's flags and variables for the ring: its address, its secret and its heartbeats. Standard library only."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 from typing import Final

@@ -4,8 +4,6 @@ It imports the C module `_socket`, which takes less memory than `socket`. The sp
 forks, and its child processes inherit all loaded modules (announcer/child/start.py).
 """
 
-from __future__ import annotations
-
 import _socket as socket
 import sys
 

@@ -1,7 +1,5 @@
 """The flags of the HTTPS port for metrics. Standard library only."""
 
-from __future__ import annotations
-
 import argparse
 from dataclasses import dataclass
 from typing import Final

@@ -5,8 +5,6 @@ firewall rejected the packet. Linux 5.8 and later keep the ICMP error with its s
 (IP_RECVERR in ip(7)).
 """
 
-from __future__ import annotations
-
 import errno
 import socket
 import struct

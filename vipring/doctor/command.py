@@ -1,7 +1,5 @@
 """The options of `vipring doctor`. The rest is imported only when the command runs."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated, Final
 

@@ -1,7 +1,5 @@
 """Opens the TCP connections of `doctor --connect`, and closes each without sending data."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """The document of `vipring doctor --json`, and the hint that follows its text. Pure."""
 
-from __future__ import annotations
-
 import msgspec
 
 from cluster.annotations import PING

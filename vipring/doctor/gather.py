@@ -1,7 +1,5 @@
 """Fetches the Kubernetes objects and logs for a support bundle. It reads no Secret."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final

@@ -1,7 +1,5 @@
 """Runs `vipring doctor`: examines a cluster or reads a support bundle, and prints the diagnosis."""
 
-from __future__ import annotations
-
 from dataclasses import replace as replace_fields
 from pathlib import Path
 from typing import Final, NamedTuple

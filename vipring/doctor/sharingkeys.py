@@ -3,8 +3,6 @@
 Whoever knows a key can put a Service on its address. A hash would not protect it, because most keys are easy to guess.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Any, Final
 

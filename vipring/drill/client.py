@@ -1,7 +1,5 @@
 """A client that sends requests to an address at a steady rate, in a thread of its own."""
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import itertools

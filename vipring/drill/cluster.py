@@ -1,7 +1,5 @@
 """The Kubernetes API calls of a drill, with the RBAC permission that each needs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final

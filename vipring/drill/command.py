@@ -1,7 +1,5 @@
 """The command `vipring drill`."""
 
-from __future__ import annotations
-
 import sys
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Final

@@ -1,7 +1,5 @@
 """TCP connections that stay open during a drill. They send only keepalives, so they suit any protocol."""
 
-from __future__ import annotations
-
 import errno
 import socket
 import struct

@@ -1,7 +1,5 @@
 """One HTTP request and its response on a new connection, with or without TLS. Sans-IO."""
 
-from __future__ import annotations
-
 import ssl
 from contextlib import suppress
 from http import HTTPStatus

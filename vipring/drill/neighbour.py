@@ -1,7 +1,5 @@
 """Looks up and deletes this machine's ARP/NDP cache entry for an address."""
 
-from __future__ import annotations
-
 import contextlib
 import socket
 import sys

@@ -1,7 +1,5 @@
 """Finds in the speakers' logs when a failure was detected and when the successor announced the address. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
@@ -52,7 +50,7 @@ def entries(text: str) -> list[Entry]:
     for raw in text.splitlines():
         try:
             line = _DECODER.decode(raw)
-        except (msgspec.DecodeError, UnicodeDecodeError):
+        except msgspec.DecodeError, UnicodeDecodeError:
             continue
         at = moment(line.ts)
         if at is not None:

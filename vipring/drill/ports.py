@@ -4,8 +4,6 @@ A request that went to a dead Pod leaves a conntrack entry, which leads its port
 would choose such a port again within seconds, and the drill would report an outage that is over.
 """
 
-from __future__ import annotations
-
 import random
 import socket
 from collections import deque

@@ -1,7 +1,5 @@
 """The timings of a client's requests, from which gaps without replies and failure periods are computed. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Formats the result of a drill as a JSON document and as text. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 

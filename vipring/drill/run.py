@@ -1,7 +1,5 @@
 """Runs one drill, from the initial checks until the cluster has recovered."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import dataclass
 from datetime import UTC, datetime

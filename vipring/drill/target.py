@@ -1,7 +1,5 @@
 """Determines from the speakers' statuses what a drill would affect, and whether it is safe to run. Pure."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from cluster.objects import Service

@@ -1,7 +1,5 @@
 """Waits for the stages of a drill: the address works, requests stop failing, and no request is pending."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress

@@ -1,7 +1,5 @@
 """Parses `--url` into the host and path to request from the Service's address. The host is never resolved."""
 
-from __future__ import annotations
-
 import re
 import ssl
 from dataclasses import dataclass
@@ -73,7 +71,7 @@ def website(url: str, *, cacert: Path | None = None, insecure: bool = False) -> 
         default = PORTS[parts.scheme]
         port = default if parts.port is None else parts.port
         path = quote((parts.path or "/") + (f"?{parts.query}" if parts.query else ""), safe=_UNESCAPED)
-    except (ValueError, KeyError):
+    except ValueError, KeyError:
         raise DrillError(f"--url: {quoted(url)} is not the URL of a website; {_ALLOWED}") from None
     if parts.scheme == "https":
         return Website(host, port, path, _context(cacert, insecure=insecure))

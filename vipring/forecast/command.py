@@ -1,7 +1,5 @@
 """The options of `vipring forecast`. The rest is imported only when the command runs."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 
 import typer

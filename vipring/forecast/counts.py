@@ -1,7 +1,5 @@
 """Counts the sites and Services (rows) that each node's death takes down, and ranks the suggested steps. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from collections.abc import Set as AbstractSet

@@ -3,8 +3,6 @@
 docs/reference/failover.md explains each cause.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Set as AbstractSet
 from enum import StrEnum

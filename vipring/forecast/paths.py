@@ -1,7 +1,5 @@
 """Follows a request to each LoadBalancer and each site, and gathers the risks on its way. Pure."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Iterable, Iterator
 

@@ -1,7 +1,5 @@
 """Works out how each node's death would affect the requests to a Service's Pods. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from typing import Final

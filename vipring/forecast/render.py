@@ -1,7 +1,5 @@
 """Prints a forecast for people."""
 
-from __future__ import annotations
-
 import textwrap
 from collections.abc import Iterator, Sequence
 from typing import Final

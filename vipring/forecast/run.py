@@ -1,7 +1,5 @@
 """Runs `vipring forecast`: reads a cluster or a support bundle, and prints the result."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Final
 

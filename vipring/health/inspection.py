@@ -1,14 +1,12 @@
 """The extra snapshot data that only `vipring doctor` collects. Every field has a default."""
 
-from __future__ import annotations
-
-from typing import Literal, TypeAlias
+from typing import Literal
 
 import msgspec
 
-Outcome: TypeAlias = Literal["connected", "refused", "timeout", "unreachable", "noRoute"]
+type Outcome = Literal["connected", "refused", "timeout", "unreachable", "noRoute"]
 """The result of a TCP connection attempt. noRoute means that the local machine had no route, and sent nothing."""
-Reason: TypeAlias = Literal["", "noNeighbour", "hostUnreachable", "prohibited"]
+type Reason = Literal["", "noNeighbour", "hostUnreachable", "prohibited"]
 """Why a connection's target was unreachable, if the operating system reports it.
 
 noNeighbour means that the user's machine got no ARP or NDP reply. The other values are ICMP errors.

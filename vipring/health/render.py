@@ -1,7 +1,5 @@
 """Prints the health summary and findings, in the same format for all commands."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Which findings a command shows, if it is about one part of the cluster. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 
 from vipring.health.catalog import CATALOG, Finding, Subject

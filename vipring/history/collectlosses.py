@@ -1,7 +1,5 @@
 """Fetches the leading controller's record of lost addresses, through the API server."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from cluster.api.client import ApiClient

@@ -1,7 +1,5 @@
 """Links a reporter's report or connection resets to the node's failure declaration and address moves. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 

@@ -1,7 +1,5 @@
 """Finds the events and moves that a node's pause or link loss caused, so that the timeline can merge them. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from math import inf
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ The ring declares such a node dead, and a disconnected node declares the others 
 really happened. Times are Unix seconds on the collecting machine's clock.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence

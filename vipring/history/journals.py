@@ -4,9 +4,7 @@ The data round-trips through JSON. Times are monotonic seconds of the collecting
 "since the speaker started".
 """
 
-from __future__ import annotations
-
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -15,15 +13,13 @@ from controller.losses import LostAddress
 from reporter.status import ReportStatus
 from speaker.journal.entries import AddressEntry, JournalPage, NodeEntry, Part, UnannouncedEntry
 
-T = TypeVar("T")
-
 DRIFT: Final = 100e-6
 """How much two monotonic clocks may differ in speed."""
 MAX_ENTRIES: Final = 50_000
 """The size at which the local copy of a log is fetched afresh, to bound memory. A speaker keeps far fewer entries."""
 
 
-class Copy(msgspec.Struct, Generic[T], frozen=True):
+class Copy[T](msgspec.Struct, frozen=True):
     """The local copy of one of a speaker's event logs. `next` is the number of the next entry to fetch.
 
     It is complete from `since` to `until`, in seconds since the speaker started.
@@ -155,12 +151,12 @@ def extended(run: Run, page: JournalPage, sent: float, received: float) -> Run:
     )
 
 
-def wanted(copy: Copy[T]) -> int:
+def wanted[T](copy: Copy[T]) -> int:
     """Return the number of the next log entry to fetch, or 0 to start over once the copy has MAX_ENTRIES."""
     return copy.next if len(copy.entries) < MAX_ENTRIES else 0
 
 
-def _extended(copy: Copy[T], part: Part[list[T]] | None, now: float) -> Copy[T]:
+def _extended[T](copy: Copy[T], part: Part[list[T]] | None, now: float) -> Copy[T]:
     if part is None:
         return copy
     if part.first != copy.next:

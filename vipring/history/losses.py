@@ -1,7 +1,5 @@
 """The edits that took addresses from Services, as the leading controller has recorded them. Pure."""
 
-from __future__ import annotations
-
 from vipring.history.journals import Journals
 from vipring.history.model import Loss
 

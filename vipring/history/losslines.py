@@ -1,7 +1,5 @@
 """The timeline's words for the edits that took addresses from Services. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from controller.edits import edit_in_words

@@ -1,7 +1,5 @@
 """Merges the speakers' membership and BGP session events. Pure; times are Unix seconds on the local clock."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from math import inf
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Merges the speakers' journals, the reporter's reports and the controller's losses into one timeline. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from math import inf
 from typing import Final

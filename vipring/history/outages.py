@@ -3,8 +3,6 @@
 Times are Unix seconds on the collecting machine's clock.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from math import inf

@@ -1,7 +1,5 @@
 """Finds the nodes and BGP sessions that had not recovered by the end of a timeline. Pure."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from vipring.history.model import MemberEvent, SessionEvent, Timeline

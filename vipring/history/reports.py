@@ -1,7 +1,5 @@
 """Accumulates the reporter replicas' records of node deaths, and merges them into one per death. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import UTC, datetime
 from math import inf

@@ -1,7 +1,5 @@
 """Totals the connections that speakers reset after each node death. Pure; times are Unix seconds."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Narrows a timeline to a period, or to one Service, address or node. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 

@@ -3,8 +3,6 @@
 Times are Unix seconds on the collecting machine's clock.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 Times are Unix seconds on the collecting machine's clock.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_right
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence

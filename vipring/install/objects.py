@@ -1,7 +1,5 @@
 """The objects of an installation, for any namespace and image. Pure."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """The command `vipring create-secret`, which the Job in manifests/secret-job runs."""
 
-from __future__ import annotations
-
 import sys
 from typing import Annotated
 

@@ -3,8 +3,6 @@
 pods.py has vipring's Pods, and scheduling.py has the Nodes.
 """
 
-from __future__ import annotations
-
 import msgspec
 
 from cluster.objects import (

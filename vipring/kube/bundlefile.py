@@ -1,7 +1,5 @@
 """The file of `doctor --bundle` and `--from`: JSON in gzip."""
 
-from __future__ import annotations
-
 import codecs
 import errno
 import gzip
@@ -14,16 +12,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager, nullcontext
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import IO, Final, TypeVar
+from typing import IO, Final, override
 
 import msgspec
-from typing_extensions import override
 
 from cluster.text import shown
 from vipring import manifests
 from vipring.savedtext import encoding_of
-
-T = TypeVar("T")
 
 FORMAT: Final = "vipring-bundle"
 VERSION: Final = 1
@@ -66,7 +61,7 @@ def write(path: Path, bundle: Header) -> None:
         raise BundleError(f"{path}: {error.strerror}") from None
 
 
-def read(path: Path, model: type[T]) -> T:
+def read[T](path: Path, model: type[T]) -> T:
     """The parts of a bundle that the Struct `model` requires; the path - is standard input. Raises BundleError.
 
     The file may have been unpacked, and saved with a byte order mark or as UTF-16.
@@ -154,7 +149,7 @@ def _header(parts: dict[str, msgspec.Raw]) -> Header:
         return Header()
 
 
-def _decoded(path: Path, data: bytearray, model: type[T], header: Header) -> T:
+def _decoded[T](path: Path, data: bytearray, model: type[T], header: Header) -> T:
     if header.format == FORMAT and header.version != VERSION:
         raise BundleError(
             f"{path}: a bundle of version {header.version}; this vipring reads version {VERSION}"

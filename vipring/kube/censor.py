@@ -4,8 +4,6 @@ Only fields known to be harmless are kept. Secrets found in the dropped fields a
 them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator
 from itertools import pairwise
@@ -77,7 +75,7 @@ def _configuration(text: str) -> object:
     try:
         parse_config(text)
         return yaml.load(text, Loader=yaml.BaseLoader)  # noqa: S506 - this loader makes only strings
-    except (ConfigError, yaml.YAMLError):
+    except ConfigError, yaml.YAMLError:
         return "(left out, because it is refused)"
 
 

@@ -1,7 +1,5 @@
 """Supplies names for shell completion. API errors and timeouts silently yield no names."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 from collections.abc import Mapping

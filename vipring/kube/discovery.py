@@ -3,11 +3,8 @@
 The API server checks the right first, so it answers 403 in both cases. Its discovery documents need no right.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable
 from http import HTTPStatus
-from typing import TypeVar
 
 import msgspec
 
@@ -15,8 +12,6 @@ from cluster.api.client import ApiClient
 from cluster.errors import ApiError, ClusterError
 from cluster.objects import Object
 from vipring.kube.client import if_there
-
-T = TypeVar("T")
 
 
 class _Group(Object, frozen=True):
@@ -39,7 +34,7 @@ async def served_versions(client: ApiClient, group: str) -> list[str]:
     return list(dict.fromkeys(entry["version"] for entry in entries if entry.get("version")))
 
 
-async def if_served(client: ApiClient, path: str, answer: Awaitable[T]) -> T | None:
+async def if_served[T](client: ApiClient, path: str, answer: Awaitable[T]) -> T | None:
     """Await the list of the custom kind at `path`, and return None if the cluster lacks it. Raises ClusterError."""
     try:
         return await if_there(answer)

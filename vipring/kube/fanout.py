@@ -1,13 +1,11 @@
 """Queries many Pods concurrently through the API server. Unresponsive ones cost about two seconds in total."""
 
-from __future__ import annotations
-
 import math
 import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
 from statistics import median
-from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 import anyio
 
@@ -17,8 +15,6 @@ from vipring.httpapi import OTHER_POD
 if TYPE_CHECKING:
     from cluster.api.client import ApiClient
 
-T = TypeVar("T")
-K = TypeVar("K")
 
 AT_ONCE: Final = 20
 """The number of concurrent requests when all Pods are queried."""
@@ -36,7 +32,7 @@ _USUAL_OF: Final = 9
 """The number of recent responses from which the median response time is computed."""
 
 
-async def side_by_side(
+async def side_by_side[K, T](
     work: Callable[[K], Awaitable[T]], keys: Iterable[K], at_once: float = math.inf
 ) -> dict[K, T]:
     """Run `work` for all keys, at most `at_once` concurrently, and return the results in the keys' order."""
@@ -79,7 +75,7 @@ class Fanout:
         self._took_s = deque([0.0] * _USUAL_OF, maxlen=_USUAL_OF)
         self._answers = 0
 
-    async def get(
+    async def get[T](
         self, path: str, model: type[T], wait_s: float = WAIT_S, /, **params: str
     ) -> T | RequestFailure:
         """GET a Pod proxy path from `client.proxied`.
@@ -89,7 +85,7 @@ class Fanout:
         answer, _ = await self.timed_get(path, model, wait_s, **params)
         return answer
 
-    async def timed_get(
+    async def timed_get[T](
         self, path: str, model: type[T], wait_s: float, /, **params: str
     ) -> tuple[T | RequestFailure, float]:
         """GET a Pod proxy path. Return the decoded response or the failure, and the monotonic time of sending."""

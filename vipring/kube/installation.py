@@ -3,8 +3,6 @@
 The kubeconfig and its context give the cluster, and the speakers' Pods give the namespace.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ A lab's addresses exist only in its network namespaces. From anywhere else, conn
 default route. The lab therefore records its client namespace in a kubeconfig extension (chaos/lab/kubeconfig.py).
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import sys
@@ -82,7 +80,7 @@ def _labs(path: Path) -> Iterator[tuple[str, _Client]]:
     try:
         document = first_document(read_bytes(path)) if path.is_file() else None
         entries = msgspec.convert(document, _Kubeconfig).clusters
-    except (OSError, yaml.YAMLError, RecursionError, msgspec.ValidationError):
+    except OSError, yaml.YAMLError, RecursionError, msgspec.ValidationError:
         return
     for entry in entries:
         try:

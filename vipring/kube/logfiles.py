@@ -1,7 +1,5 @@
 """Opens saved log files as text."""
 
-from __future__ import annotations
-
 import io
 import sys
 from collections.abc import Iterator

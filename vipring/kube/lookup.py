@@ -1,7 +1,5 @@
 """Diagnoses a Service that the speakers do not watch, such as a ClusterIP. It is read with the user's own rights."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final

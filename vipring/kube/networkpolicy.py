@@ -4,8 +4,6 @@ The rules are those of Kubernetes' networking.k8s.io/v1. The network plugins' ow
 """
 # ruff: noqa: D101  (a class that is named after a Kubernetes type needs no docstring)
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 

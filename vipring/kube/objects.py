@@ -1,12 +1,8 @@
 """Helpers for Kubernetes objects as plain dicts, which keep unknown fields when `migrate` writes them back. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping
 from copy import deepcopy
-from typing import Any, Final, NamedTuple
-
-from typing_extensions import override
+from typing import Any, Final, NamedTuple, override
 
 from cluster.config.resources.kinds import BGP_STATUS, GROUP, KINDS, L2_STATUS
 from speaker.decide.protocols import BGP, LAYER2
@@ -143,7 +139,7 @@ def covers(live: object, wanted: object) -> bool:
     if isinstance(live, dict) and isinstance(wanted, dict):
         return all(covers(live[key], value) if key in live else not value for key, value in wanted.items())
     if isinstance(live, list) and isinstance(wanted, list):
-        return len(live) == len(wanted) and all(map(covers, live, wanted))
+        return len(live) == len(wanted) and all(map(covers, live, wanted, strict=True))
     return live == wanted
 
 

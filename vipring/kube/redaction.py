@@ -1,7 +1,5 @@
 """Finds keys and passwords in objects, so that no output shows them. Pure."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterable, Iterator

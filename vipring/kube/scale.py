@@ -1,14 +1,12 @@
 """The cluster size above which commands summarise their output, and the type of their progress callbacks. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import Final, TypeAlias
+from typing import Final
 
 SMALL_NODES: Final = 64
 """Up to this many nodes, the commands summarise nothing, and each speaker's relay probes every node."""
 
-Progress: TypeAlias = Callable[[str], None]
+type Progress = Callable[[str], None]
 """Receives the current step, such as "asking the speakers: 310 of 1000"."""
 
 

@@ -1,8 +1,6 @@
 """Which Nodes get a Pod of a DaemonSet. Pure."""
 # ruff: noqa: D101  (a class that is named after a Kubernetes type needs no docstring)
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Refuses a change whose Pods Kubernetes would not create (docs/decisions/050-helm-hook.md#pod-admission). Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -3,8 +3,6 @@
 Unlike vipring, MetalLB has images for arm, ppc64le and s390x.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The checks that refuse a migration before it starts, or abort it while it runs. Pure."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping

@@ -1,14 +1,12 @@
 """The command `vipring migrate`."""
 
-from __future__ import annotations
-
 import math
 import shlex
 import sys
 from collections.abc import Awaitable, Callable
 from ipaddress import ip_network
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, TypeVar
+from typing import TYPE_CHECKING, Annotated
 
 import msgspec
 import typer
@@ -34,7 +32,6 @@ if TYPE_CHECKING:
     from vipring.migrate.shell import Cluster
     from vipring.migrate.steps import Move, Skipped
 
-T = TypeVar("T")
 
 EXAMPLES = examples(
     "vipring migrate",
@@ -376,7 +373,7 @@ class _Run(msgspec.Struct):
                 "It needs Kubernetes 1.30 or later: see docs/reference/website.md"
             )
 
-    def _in_cluster(self, work: Callable[[Cluster], Awaitable[T]]) -> T:
+    def _in_cluster[T](self, work: Callable[[Cluster], Awaitable[T]]) -> T:
         from vipring.migrate.shell import Cluster
 
         return self.where.run(

@@ -1,7 +1,5 @@
 """Builds the steps of a migration, which bring objects, controller and speakers to their target state. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable
 from typing import Final
 

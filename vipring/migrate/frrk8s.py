@@ -3,8 +3,6 @@
 Its metrics cannot be used: they require credentials, which the API server's proxy does not forward.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from typing import Final

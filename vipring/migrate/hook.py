@@ -4,8 +4,6 @@ A step is planned only if the cluster differs from the step's result, so the hoo
 docs/decisions/050-helm-hook.md.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Iterator
 from typing import Final

@@ -5,8 +5,6 @@ Helm before 3.19 leaves the permissions of a failed hook, and kubectl treats the
 See docs/decisions/050-helm-hook.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 

@@ -1,7 +1,5 @@
 """The command `vipring helm-hook`, which the Job in manifests/chart/templates/hook.yaml runs."""
 
-from __future__ import annotations
-
 import os
 import sys
 from typing import Final

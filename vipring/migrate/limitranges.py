@@ -1,7 +1,5 @@
 """What a namespace's LimitRanges do to a new Pod, as in Kubernetes' plugin/pkg/admission/limitranger. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from copy import deepcopy
 

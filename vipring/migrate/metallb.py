@@ -1,7 +1,5 @@
 """Finds MetalLB's objects in a cluster, and saves them in a Secret for a rollback. Pure."""
 
-from __future__ import annotations
-
 import base64
 import gzip
 import zlib
@@ -154,7 +152,7 @@ def unpacked(secret: Tree) -> MetalLB:
     """Decode the MetalLB installation that a migration saved in `secret`. Raises MigrateError if it is corrupt."""
     try:
         return msgspec.json.decode(gzip.decompress(base64.b64decode(secret["data"][_KEY])), type=MetalLB)
-    except (KeyError, ValueError, OSError, EOFError, zlib.error, msgspec.DecodeError):
+    except KeyError, ValueError, OSError, EOFError, zlib.error, msgspec.DecodeError:
         raise MigrateError(f"Secret {SAVED}: {_KEY} is not what `vipring migrate` wrote") from None
 
 

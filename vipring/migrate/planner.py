@@ -4,8 +4,6 @@ A step is planned only if the cluster differs from the step's result. An interru
 or rolled back from any point.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from copy import deepcopy
 from typing import Final

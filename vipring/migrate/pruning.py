@@ -3,8 +3,6 @@
 See docs/reference/migration.md.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Kubernetes' resource quantities, and a Pod's total requests and limits. Pure."""
 
-from __future__ import annotations
-
 import math
 import re
 from fractions import Fraction

@@ -1,7 +1,5 @@
 """How much of a ResourceQuota the rollouts need, as Kubernetes' pkg/quota/v1/evaluator/core/pods.go counts. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from fractions import Fraction
 from itertools import accumulate, permutations

@@ -1,7 +1,5 @@
 """Reads the limits and makes the dry runs that admission.py judges. Changes nothing, and raises ClusterError."""
 
-from __future__ import annotations
-
 import msgspec
 
 from cluster.api.client import ApiClient

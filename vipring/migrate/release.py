@@ -1,7 +1,5 @@
 """Finds the objects of a Helm release, and returns migrated objects to its ownership (docs/reference/helm.md). Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -4,8 +4,6 @@ A plain `helm rollback` can replace all speakers before any has a BGP session. S
 restores MetalLB from the manifest one node at a time (decision 084).
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple
@@ -163,7 +161,7 @@ def read(name: str, data: bytes, namespace: str) -> Rendered:
         raise MigrateError(
             f"{name}: {error}; allowed: what {HOW} prints for a revision with MetalLB"
         ) from None
-    except (AttributeError, KeyError, TypeError):
+    except AttributeError, KeyError, TypeError:
         raise MigrateError(f"{name}: an object is incomplete; allowed: all that {HOW} prints") from None
     return Rendered(name, objects)
 

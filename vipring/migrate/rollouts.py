@@ -1,7 +1,5 @@
 """Works out which Pods an installation, upgrade or migration creates, and which old Pods they replace. Pure."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable
 from copy import deepcopy

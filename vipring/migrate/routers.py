@@ -1,7 +1,5 @@
 """Finds what a migration changes for BGP routers, and where frr-k8s would conflict with vipring. Pure."""
 
-from __future__ import annotations
-
 import base64
 import re
 from collections.abc import Collection, Iterator
@@ -196,6 +194,6 @@ def _selected(cluster: Store, selectors: list[Tree]) -> set[str]:
     nodes = {ref.name: at(tree, "metadata", "labels") for ref, tree in of_kind(cluster, "Node").items()}
     try:
         parsed = [selector(msgspec.convert(tree, LabelSelector), "") for tree in selectors]
-    except (ConfigError, msgspec.ValidationError):
+    except ConfigError, msgspec.ValidationError:
         return set(nodes)
     return {name for name, labels in nodes.items() if any(selector.matches(labels) for selector in parsed)}

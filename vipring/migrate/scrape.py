@@ -1,7 +1,5 @@
 """Collects what the speakers of MetalLB or vipring announce. API failures raise ClusterError."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Renders the steps of a migration as shell commands. Pure."""
 
-from __future__ import annotations
-
 import json
 import shlex
 from collections.abc import Iterable

@@ -1,12 +1,8 @@
 """The actions that make up a migration, and the RBAC permissions that each needs. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple
-
-from typing_extensions import override
+from typing import Final, NamedTuple, override
 
 from vipring.kube.objects import BINDINGS, ROLES, Ref, Tree, ref_of
 from vipring.migrate.announcements import Baseline, StatusTerms

@@ -1,7 +1,5 @@
 """Simulates `kubectl apply` on an existing object, so that `vipring plan` can evaluate the result. Pure."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Fills in the cluster IPs and IP families that the API server would assign to a Service manifest. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Fetches the objects that `vipring plan` needs from a live cluster."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

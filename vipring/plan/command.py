@@ -1,7 +1,5 @@
 """The commands `vipring plan` and `vipring convert`: their flags, and where their objects come from."""
 
-from __future__ import annotations
-
 import gc
 import sys
 from collections.abc import Awaitable, Callable, Iterable, Iterator
@@ -10,7 +8,7 @@ from enum import StrEnum
 from functools import cache, partial
 from itertools import islice
 from pathlib import Path
-from typing import Annotated, Final, TypeVar
+from typing import Annotated, Final
 
 import msgspec
 import typer
@@ -40,8 +38,6 @@ from vipring.plan.overlay import plan_overlay
 from vipring.plan.planner import plan as work_out
 from vipring.plan.unannounced import Observed, observed
 from vipring.terminal import Context, Json, Kubeconfig, console, examples, fail, print_json, tell
-
-T = TypeVar("T")
 
 _MIB: Final = 2**20
 MOST_BYTES: Final = 512 * _MIB
@@ -351,7 +347,7 @@ def _documents(files: list[str] | None, live: Where | None) -> list[tuple[str, s
     return [_ask(cluster_document, live), *documents] if live else documents
 
 
-def _ask(query: Callable[[ApiClient, str], Awaitable[T]], where: Where) -> T:
+def _ask[T](query: Callable[[ApiClient, str], Awaitable[T]], where: Where) -> T:
     """Run `query` against the cluster and return its result. Exits if the query fails."""
     try:
         return where.run(lambda client: query(client, where.namespace))

@@ -1,7 +1,5 @@
 """Selects the ConfigMap that `vipring plan` uses, and predicts how a running controller reacts to it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

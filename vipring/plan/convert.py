@@ -1,7 +1,5 @@
 """Converts a ConfigMap's configuration to `metallb.io` resources, named as by MetalLB's converter. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 

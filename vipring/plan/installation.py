@@ -1,7 +1,5 @@
 """Reads the settings of an installed vipring from its Pods, so that `vipring plan` uses the same ones. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

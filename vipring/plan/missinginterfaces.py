@@ -1,7 +1,5 @@
 """Predicts which addresses a node leaves to others because it lacks their L2Advertisements' interfaces. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from cluster.address import Address

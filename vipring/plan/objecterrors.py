@@ -1,7 +1,5 @@
 """Detects mistakes in objects from files, and describes each with its cause and remedy. Pure."""
 
-from __future__ import annotations
-
 import unicodedata
 from typing import Final
 

@@ -1,13 +1,11 @@
 """Kubernetes objects from YAML and JSON files, as the API server would hand them out."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 import yaml
@@ -36,8 +34,6 @@ from vipring.plan.podendpoints import awaits_endpoints, slice_from_pods
 from vipring.plan.resourcefiles import ResourceFiles, belongs, in_group, refused_change
 from vipring.plan.unrendered import encrypted_file
 from vipring.savedtext import encoding_of
-
-T = TypeVar("T", bound=Object)
 
 SERVICE_NAME_LABEL: Final = SERVICE_NAME
 
@@ -375,7 +371,7 @@ def _items(tree: object) -> Iterator[tuple[str, Tree]]:
             yield inner or kind.removesuffix("List"), found
 
 
-def _put(store: dict[str, T], tree: Tree, model: type[T], namespace: str) -> str:
+def _put[T: Object](store: dict[str, T], tree: Tree, model: type[T], namespace: str) -> str:
     """Decode an object into `store` and return its key. Raises msgspec.ValidationError, which names the field."""
     metadata = part(tree, "metadata")
     if not metadata.get("name"):

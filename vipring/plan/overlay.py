@@ -1,7 +1,5 @@
 """`vipring plan --overlay`: what differs between the plan of a cluster and its plan after a change. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container, Iterator, Mapping
 from functools import cache
 from ipaddress import ip_address

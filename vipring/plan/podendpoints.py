@@ -1,7 +1,5 @@
 """The endpoints that Kubernetes would give a Service that does not exist yet. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from cluster.objects import SERVICE_NAME, Endpoint, EndpointConditions, EndpointSlice, ObjectMeta, Service

@@ -1,7 +1,5 @@
 """What `vipring plan` prints."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import groupby
 from typing import Final

@@ -1,7 +1,5 @@
 """Loads `metallb.io` resources from files, with the Secrets and Namespaces that they refer to. Pure."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Selects the metallb.io resources that `vipring plan` uses, and warns about any that have no effect. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple
 

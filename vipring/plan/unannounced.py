@@ -1,7 +1,5 @@
 """Finds the addresses of a plan that clients could not reach, and the reasons. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Container, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from ipaddress import ip_network

@@ -1,7 +1,5 @@
 """Recognises files that a GitOps tool has yet to decrypt or to fill in. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

@@ -4,8 +4,6 @@ A snapshot has the table of all addresses and each speaker's brief status. It la
 first three, the reasons of excluded nodes, the relay groups, and the routes that each peer gets.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

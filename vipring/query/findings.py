@@ -1,7 +1,5 @@
 """Produces the errors and warnings of `explain` for each address. `vipring.health` has causes and remedies. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """What `vipring explain` prints of each address."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from datetime import UTC, datetime
 

@@ -1,7 +1,5 @@
 """What `make demo` shows where no lab can run: a node's death in the simulator, with two kinds of failure detection."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

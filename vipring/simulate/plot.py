@@ -1,7 +1,5 @@
 """Plots simulation runs as SVG: failure detection times, and the members' views of each other over time."""
 
-from __future__ import annotations
-
 from gossip.simulator.campaign import Campaign
 from gossip.simulator.trial import Outcome
 from vipring.simulate.svg import Line, Panel, picture, shares

@@ -1,7 +1,5 @@
 """`vipring simulate`: runs gossip rings in virtual time, and reports detection times and violated invariants."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Callable
@@ -68,7 +66,7 @@ def find_plan(name: str, members: int) -> Plan:
         try:
             data = path.read_bytes()
             text = data.decode(encoding_of(data))
-        except (OSError, UnicodeDecodeError):
+        except OSError, UnicodeDecodeError:
             raise SimulateError(f"{name}: not a readable text file") from None
         try:
             # Reject what the following parse would accept silently: duplicate keys, and more than one YAML document.

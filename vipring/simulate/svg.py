@@ -1,12 +1,10 @@
 """Step curves as SVG: panels of lines over one axis, without a library."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from html import escape
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
-Line: TypeAlias = Sequence[tuple[float, float]]
+type Line = Sequence[tuple[float, float]]
 """The (x, y) points of a step curve, sorted by x. Each y holds until the next point."""
 
 _WIDTH: Final = 760

@@ -1,7 +1,5 @@
 """Runs `vipring status`: once, from a bundle, until a goal is reached, or until Ctrl-C (--watch)."""
 
-from __future__ import annotations
-
 import contextlib
 import sys
 import time

@@ -1,7 +1,5 @@
 """What `vipring status` can wait for: health, a drained node, or the end of a rotation of the secret. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 from typing import Final, NamedTuple

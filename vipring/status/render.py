@@ -1,11 +1,9 @@
 """The human-readable output of `vipring status`."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from datetime import UTC, datetime
-from typing import Final, TypeVar
+from typing import Final
 
 from rich.console import Console
 
@@ -16,7 +14,6 @@ from vipring.health.render import show_finding, show_verdict
 from vipring.health.wording.words import counted
 from vipring.kube.scale import is_large
 
-T = TypeVar("T")
 MOST: Final = 10
 """The most findings, and rows per table, that are shown without --all. Truncated tables list problems first."""
 _PLANNED: Final = frozenset({"starting", "maintenance", "metallb", "moving", "notAsked"})
@@ -45,7 +42,7 @@ def show(
         return
     now = datetime.fromisoformat(known.taken[:19]).replace(tzinfo=UTC)
 
-    def section(
+    def section[T](
         noun: str,
         headers: str,
         items: Sequence[T],

@@ -1,7 +1,5 @@
 """Reads the speakers' Secret for `vipring status --wait-rotated`, which alone needs that right."""
 
-from __future__ import annotations
-
 import msgspec
 
 from cluster.errors import ClusterError

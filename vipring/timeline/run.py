@@ -1,7 +1,5 @@
 """Runs `vipring timeline`: reads the journals from the cluster or a bundle, and prints their merge."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta

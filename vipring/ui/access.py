@@ -1,7 +1,5 @@
 """Keeps the computer's other users out of the web page, whose port on loopback they can all reach."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import sys

@@ -1,7 +1,5 @@
 """Caches the web page's JSON documents for all browser tabs. They are refreshed only while a tab polls."""
 
-from __future__ import annotations
-
 import time
 import zlib
 from collections.abc import Mapping

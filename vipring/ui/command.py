@@ -1,7 +1,5 @@
 """The command `vipring ui`."""
 
-from __future__ import annotations
-
 import contextlib
 from typing import Annotated, Final
 

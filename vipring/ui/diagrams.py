@@ -1,7 +1,5 @@
 """Puts the manual's Mermaid diagrams into words, because the script that draws them is too large to ship. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from typing import Final

@@ -1,7 +1,5 @@
 """Converts the results of `status` and `timeline` into the web page's JSON documents. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection
 from typing import Final
 

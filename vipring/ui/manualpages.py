@@ -3,8 +3,6 @@
 A file's name is its path in the repository, such as `docs/reference/trouble.md`, and also its URL relative to the page.
 """
 
-from __future__ import annotations
-
 import html
 import mimetypes
 import posixpath

@@ -1,7 +1,5 @@
 """Polls the cluster for the web page's data, at rates that put little load on the speakers and this machine."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 from functools import partial

@@ -1,7 +1,5 @@
 """Serves the page, of a cluster or of a bundle, until a signal ends the process."""
 
-from __future__ import annotations
-
 import math
 import os
 import socket
@@ -53,7 +51,7 @@ def context_name(where: Where) -> str:
     for path in filter(Path.is_file, kubeconfig_paths(where.kubeconfig, os.environ)):
         try:
             document = first_document(read_bytes(path))
-        except (OSError, yaml.YAMLError, RecursionError):
+        except OSError, yaml.YAMLError, RecursionError:
             continue
         if isinstance(document, dict) and (name := document.get("current-context")):
             return str(name)

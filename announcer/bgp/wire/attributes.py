@@ -1,7 +1,5 @@
 """Path attributes of an UPDATE: their numbers and flags (RFC 4271 section 5 and those that came later)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from enum import IntEnum
 from typing import Final

@@ -1,7 +1,5 @@
 """Frames BGP messages, and splits the TCP stream into them (RFC 4271 section 4.1)."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterator
 from enum import IntEnum

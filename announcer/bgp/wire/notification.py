@@ -1,12 +1,8 @@
 """NOTIFICATION messages (RFC 4271 section 4.5): what ended a session, as codes and in words."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from enum import IntEnum
-from typing import Final
-
-from typing_extensions import override
+from typing import Final, override
 
 from announcer.errors import AnnouncerError
 

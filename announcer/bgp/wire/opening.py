@@ -1,7 +1,5 @@
 """OPEN messages (RFC 4271 section 4.2) and the capabilities in them (RFC 5492)."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass

@@ -1,16 +1,13 @@
 """Prefixes as messages carry them (RFC 4271 section 4.3): a length in bits, and as many bytes as it needs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from enum import IntEnum
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
-from typing import TypeAlias
 
 from announcer.bgp.wire.notification import Code, PeerError
 
-Address: TypeAlias = IPv4Address | IPv6Address
-Prefix: TypeAlias = IPv4Network | IPv6Network
+type Address = IPv4Address | IPv6Address
+type Prefix = IPv4Network | IPv6Network
 
 UNICAST = 1
 """The SAFI of unicast routes (RFC 4760), the only one that is supported."""

@@ -4,8 +4,6 @@ RFC 7606 defines the handling of each error. `IGNORED` is its treat-as-withdraw,
 discard.
 """
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

@@ -1,18 +1,16 @@
 """UPDATE messages that announce and withdraw routes (RFC 4271 section 4.3, RFC 4760)."""
 
-from __future__ import annotations
-
 import struct
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import Final
 
 from announcer.bgp.wire.attributes import FLAGS, LONG, Attribute
 from announcer.bgp.wire.framing import HEADER_BYTES, MAX_BYTES, Kind, frame
 from announcer.bgp.wire.opening import AS_TRANS
 from announcer.bgp.wire.prefixes import UNICAST, Address, Family, Prefix, family_of, packed
 
-LargeCommunity: TypeAlias = tuple[int, int, int]
+type LargeCommunity = tuple[int, int, int]
 
 ROOM: Final = MAX_BYTES - HEADER_BYTES - 4
 """Bytes of an UPDATE for withdrawn routes, attributes and prefixes together."""

@@ -6,7 +6,7 @@ docs/internals/failover-cases.md illustrates its cases.
 """
 
 from enum import IntEnum
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 ANYONE: Final = bytes(4)
 """The successor while this speaker shuts down: any member that probes for the address may take it over."""
@@ -116,4 +116,4 @@ class Alarm(NamedTuple):
     """Whether the frame has a speaker's signature that seems to be made with another secret than this ring's."""
 
 
-ClaimOutput: TypeAlias = Changed | Announce | Silence | Reannounce | TellMembers | Alarm
+type ClaimOutput = Changed | Announce | Silence | Reannounce | TellMembers | Alarm

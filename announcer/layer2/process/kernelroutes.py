@@ -49,7 +49,7 @@ class KernelRoutes:
             self._socket.send(message(RTM_GETROUTE, body + attribute(RTA_DST, address)))
             # The kernel queues its reply before `send` returns, so a non-blocking read finds it.
             kind, _, _, route = next(messages(self._socket.recv(_ANSWER_BYTES)))
-        except (OSError, ValueError):
+        except OSError, ValueError:
             return None
         # A reply other than RTM_NEWROUTE means that there is no route.
         return route if kind == RTM_NEWROUTE else None

@@ -12,7 +12,7 @@ import struct
 import sys
 from collections.abc import Iterator
 from ipaddress import ip_interface
-from typing import Final, Literal, NamedTuple, TypeAlias
+from typing import Final, Literal, NamedTuple
 
 from announcer import netlink
 from announcer.layer2.process.filters import assembled, attach_filter
@@ -99,7 +99,7 @@ _MAX_INTERRUPTED_DUMPS: Final = 2
 If addresses change constantly (IPVS), every dump is interrupted, and the notifications supply those changes.
 """
 
-Notice: TypeAlias = LinkSet | LinkGone | AddressSet | AddressGone | DumpDone | Inconsistent
+type Notice = LinkSet | LinkGone | AddressSet | AddressGone | DumpDone | Inconsistent
 
 
 def dump_request(kind: Literal["links", "addresses"], *, sequence: int) -> bytes:
@@ -125,7 +125,7 @@ def parse(data: bytes) -> Iterator[Notice]:
                 yield Inconsistent()
             if (notice := _notice(kind, sequence, body)) is not None:
                 yield notice
-    except (struct.error, ValueError):
+    except struct.error, ValueError:
         yield Inconsistent()
 
 
@@ -278,7 +278,7 @@ class RouteSocket:
         for _ in range(_READS_A_CALL):
             try:
                 data, (port, _groups) = self._socket.recvfrom(_RECEIVE_BYTES)
-            except (BlockingIOError, InterruptedError):
+            except BlockingIOError, InterruptedError:
                 return
             if port != _KERNEL:
                 continue

@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Iterator
 from ipaddress import ip_interface, ip_network
 from operator import attrgetter
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from announcer.child.codec import Adapter, Codec
 from announcer.layer2.claims.states import ANYONE
@@ -65,10 +65,8 @@ _ADAPTERS: Final[dict[object, Adapter]] = {
 COMMANDS: Final = Codec[Command](Command, _ADAPTERS)
 EVENTS: Final = Codec[ResponderEvent](ResponderEvent, _ADAPTERS)
 
-_Command = TypeVar("_Command", bound=Command)
 
-
-def split(command: _Command) -> list[_Command]:
+def split[C: Command](command: C) -> list[C]:
     """Split a command with a long list into several. One with an empty list has no effect, and is left out."""
     whole: Any = command
     if isinstance(command, Able) and len(command.prefixes) > _MAX_COMMAND_PREFIXES:

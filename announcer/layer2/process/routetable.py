@@ -76,7 +76,7 @@ def read_routes(version: int) -> list[Route] | None:
             return _dump(opened, version)
         finally:
             opened.close()
-    except (OSError, ValueError, struct.error):
+    except OSError, ValueError, struct.error:
         return None
 
 

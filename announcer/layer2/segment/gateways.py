@@ -94,7 +94,7 @@ def read_gateways(interfaces: Iterable[InterfaceView], version: int = 4) -> dict
         # pathlib is avoided to keep the responder process small.
         with open(_ROUTES if version == 4 else _ROUTES_IPV6) as routes:
             gateways = (parse_gateways if version == 4 else parse_gateways_ipv6)(routes.read())
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return {}
     if version == 6:
         return {view.index: Gateway(gateways[view.name]) for view in views if view.name in gateways}
@@ -102,7 +102,7 @@ def read_gateways(interfaces: Iterable[InterfaceView], version: int = 4) -> dict
     try:
         with open(_NEIGHBOURS) as neighbours:
             macs = parse_neighbours(neighbours.read(), wanted)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         macs = {}
     return {
         view.index: Gateway(wanted[view.name], macs.get(view.name, b""))

@@ -6,7 +6,7 @@ announcer/layer2/process/netlink.py parses the input.
 import re
 from collections.abc import Sequence
 from ipaddress import IPv4Interface, IPv6Interface
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from announcer.errors import ResponderError
 
@@ -55,7 +55,7 @@ MAX_INTERFACES = 256
 This many fit in one message to the speaker, with all their addresses."""
 _MAC_BYTES = 6
 
-Address: TypeAlias = IPv4Interface | IPv6Interface
+type Address = IPv4Interface | IPv6Interface
 
 
 class InterfaceView(NamedTuple):

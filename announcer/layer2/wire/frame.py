@@ -4,12 +4,10 @@ Both protocols have requests, replies and announcements, in different encodings.
 the decoded form, `Said`, which announcer/layer2/wire/arp.py and ndp.py parse and encode.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 from enum import StrEnum
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
-from typing import NamedTuple, Protocol, TypeAlias
+from typing import NamedTuple, Protocol
 
 BROADCAST = b"\xff" * 6
 """The broadcast MAC. In a decoded NDP frame, it stands for any multicast destination."""
@@ -20,8 +18,8 @@ VLAN_TAGS = frozenset({b"\x81\x00", b"\x88\xa8", b"\x91\x00"})
 MAC_BYTES = 6
 ADDRESS_BYTES = {4: 4, 6: 16}
 
-Address: TypeAlias = IPv4Address | IPv6Address
-Network: TypeAlias = IPv4Network | IPv6Network
+type Address = IPv4Address | IPv6Address
+type Network = IPv4Network | IPv6Network
 
 
 class DropReason(StrEnum):

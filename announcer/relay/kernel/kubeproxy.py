@@ -5,7 +5,7 @@ import ctypes
 import struct
 from contextlib import closing
 from functools import lru_cache
-from typing import Final, Literal, TypeAlias, get_args
+from typing import Final, Literal, get_args
 
 from announcer.host.proxylinks import IPVS, exists, has_ipv4_address
 from announcer.host.sysctls import read_short
@@ -14,7 +14,7 @@ from announcer.relay.kernel.nftables import has_chain, rules_of
 from announcer.relay.kernel.shortages import raise_if_shortage
 from announcer.relay.messages import IPVS_MODE
 
-_SearchedTable: TypeAlias = Literal["filter", "raw"]
+_SearchedTable = Literal["filter", "raw"]
 
 _SEARCHED_TABLES: Final = get_args(_SearchedTable)
 _LEGACY_TABLES: Final = {4: "/proc/net/ip_tables_names", 6: "/proc/net/ip6_tables_names"}

@@ -6,9 +6,8 @@ import math
 from collections.abc import Iterator
 from contextlib import suppress
 from time import monotonic
-from typing import TypeAlias
 
-Job: TypeAlias = Iterator[float | None]
+type Job = Iterator[float | None]
 """A generator that pauses often, and yields how many seconds it wants to wait. With None, it only lets others run."""
 
 

@@ -10,13 +10,13 @@ whatever its numbers are. It neither changes the entry's state nor creates an en
 """
 
 import struct
-from typing import Final, TypeAlias
+from typing import Final
 
 from announcer.relay.probes import ip_packet
 from announcer.relay.ruleset import synrules
 from announcer.relay.ruleset.words import Words
 
-Ends: TypeAlias = tuple[bytes, bytes]
+type Ends = tuple[bytes, bytes]
 """A packet's source and destination."""
 
 SET: Final = "to_reset"

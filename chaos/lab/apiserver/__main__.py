@@ -1,7 +1,5 @@
 """Run the API server alone: `python -m chaos.lab.apiserver --port 0 --kubeconfig FILE`."""
 
-from __future__ import annotations
-
 import argparse
 import signal
 import sys

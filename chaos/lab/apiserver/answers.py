@@ -1,7 +1,5 @@
 """Bodies of answers: single objects, lists, watch events; as JSON, as Table or as metadata only."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Literal
 

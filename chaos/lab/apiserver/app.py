@@ -1,17 +1,14 @@
 """The HTTP face of the store: an ASGI application without sockets of its own."""
 
-from __future__ import annotations
-
 import random
 import time
 from collections.abc import Awaitable, Callable
-from typing import Any
+from typing import Any, override
 
 import msgspec
 from starlette.requests import ClientDisconnect, Request
 from starlette.responses import PlainTextResponse, Response, StreamingResponse
 from starlette.types import Receive, Scope, Send
-from typing_extensions import override
 
 from chaos.lab.apiserver import podio, subresources, wellknown
 from chaos.lab.apiserver.answers import Renderer, error_event, negotiate

@@ -1,7 +1,5 @@
 """Counts of requests by user, verb and resource, so that a scenario can say who asked for what."""
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from dataclasses import asdict, dataclass
 

@@ -1,7 +1,5 @@
 """Reading the body and the options of a request."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import msgspec

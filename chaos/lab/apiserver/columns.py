@@ -1,7 +1,5 @@
 """The columns of `kubectl get`, kind by kind (kubernetes pkg/printers/internalversion/printers.go)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Defaults that the API server fills in, as far as the lab's objects need them (pkg/apis/*/v1/defaults.go)."""
 
-from __future__ import annotations
-
 import base64
 import copy
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """What clients ask to learn which kinds there are: /version, /api, /apis and their aggregated form."""
 
-from __future__ import annotations
-
 import platform
 
 from chaos.lab.apiserver.errors import Obj

@@ -3,8 +3,6 @@
 Codes, reasons and the wording that clients match on are those of apimachinery's api/errors package.
 """
 
-from __future__ import annotations
-
 from typing import Any
 
 from chaos.lab.apiserver.kinds import Kind

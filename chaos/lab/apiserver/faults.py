@@ -1,7 +1,5 @@
 """What can be made to go wrong. One document, set from Python or by PUT /lab/faults."""
 
-from __future__ import annotations
-
 import random
 from fnmatch import fnmatchcase
 from typing import Literal

@@ -3,8 +3,6 @@
 Behaviour of kube-apiserver 1.34 (pkg/registry/core/service/storage/alloc.go). Addresses are allocated in services.py.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from ipaddress import ip_address
 

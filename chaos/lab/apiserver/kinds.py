@@ -1,7 +1,5 @@
 """The table of served kinds. Registering a CustomResourceDefinition adds to it while the server runs."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 

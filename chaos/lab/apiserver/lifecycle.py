@@ -1,7 +1,5 @@
 """What the write of one object does to others: namespaces, owners, pods on nodes, custom kinds."""
 
-from __future__ import annotations
-
 from typing import Protocol
 
 from chaos.lab.apiserver.defaults import apply_schema_defaults

@@ -1,7 +1,5 @@
 """Lists: versions, selectors, and pages that show one moment however long the reader takes. Pure."""
 
-from __future__ import annotations
-
 import base64
 import binascii
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """A log source that reads containers' output from files."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 

@@ -5,8 +5,6 @@ described is not validated and is merged by kubectl's own tables; and, from 1.27
 v3 document whose PATCH operations say that the server takes `fieldValidation` and `dryRun` itself.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 

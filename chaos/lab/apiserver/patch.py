@@ -1,7 +1,5 @@
 """JSON patch (RFC 6902) and JSON merge patch (RFC 7396). Both return a document of their own."""
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What runs behind objects: the logs of a pod's containers, and HTTP to pods and services."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ The frame is that of apimachinery's runtime/serializer/protobuf: four magic byte
 (typeMeta 1: apiVersion 1, kind 2; raw 2). Field tables: wire_fields.txt. Answers are always JSON.
 """
 
-from __future__ import annotations
-
 import base64
 from datetime import UTC, datetime
 from functools import cache

@@ -3,8 +3,6 @@
 Only service accounts are asked; the lab's own users (administrator, nodes) may do everything.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Any
 

@@ -4,8 +4,6 @@ The history serves watches that start from a version, and lists as of an earlier
 carries what was there before it, so the past is found by undoing). Pure: no clock, no IO.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """From a request's method and path to what it means (apiserver requestinfo.go). Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Literal

@@ -3,8 +3,6 @@
 A selector parses to a predicate over objects.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 

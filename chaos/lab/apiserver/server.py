@@ -1,7 +1,5 @@
 """The embedded API server: sockets, TLS, tokens, and the life of the listeners."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import random
@@ -12,11 +10,10 @@ from collections.abc import Generator, Sequence
 from datetime import UTC, datetime
 from ipaddress import IPv4Network, IPv6Network
 from types import TracebackType
-from typing import Self
+from typing import Self, override
 
 import anyio
 import uvicorn
-from typing_extensions import override
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
 from chaos.lab.apiserver.app import App

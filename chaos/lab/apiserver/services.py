@@ -3,8 +3,6 @@
 Behaviour of kubernetes pkg/registry/core/service (alloc.go, strategy.go) as far as the lab needs it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 from typing import Any

@@ -3,8 +3,6 @@
 Pure: the clock, the source of uids and the random numbers for generated names are handed in.
 """
 
-from __future__ import annotations
-
 import copy
 import random
 from collections.abc import Callable, Sequence

@@ -4,8 +4,6 @@ The list keys are those of the patchMergeKey tags of k8s.io/api; directives are 
 strategicpatch/patch.go.
 """
 
-from __future__ import annotations
-
 import copy
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Subresources that are views or actions: scale, binding, eviction, token."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from chaos.lab.apiserver.errors import Obj, StatusError, bad_request, method_not_allowed

@@ -1,7 +1,5 @@
 """Tables: what `kubectl get` prints. The columns are those of kubernetes pkg/printers/internalversion."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Literal
 
@@ -23,7 +21,7 @@ def columns_of(kind: Kind) -> tuple[Column, ...]:
 def _cell(column: Column, obj: Obj, now: float) -> Cell:
     try:
         return column.cell(obj, now)
-    except (AttributeError, IndexError, KeyError, TypeError, ValueError):
+    except AttributeError, IndexError, KeyError, TypeError, ValueError:
         return "<unknown>"  # statuses are stored as they come, whatever their shape
 
 

@@ -1,7 +1,5 @@
 """A certificate authority for one lab, and a server certificate by it."""
 
-from __future__ import annotations
-
 import ssl
 import tempfile
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Validation of the fields that the lab's users get wrong (pkg/apis/*/validation); the rest is taken as given."""
 
-from __future__ import annotations
-
 import base64
 import binascii
 import json
@@ -216,7 +214,7 @@ def _secret(obj: Obj) -> list[Cause]:
     for key, value in (obj.get("data") or {}).items() if not causes else ():
         try:
             base64.b64decode(value, validate=True)
-        except (binascii.Error, ValueError):
+        except binascii.Error, ValueError:
             causes.append(bad(f"data[{key}]", "<redacted>", "illegal base64 data"))
     return causes
 

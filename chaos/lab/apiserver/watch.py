@@ -1,7 +1,5 @@
 """Watches: the stream of what happens to the objects of one kind."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 
 import anyio

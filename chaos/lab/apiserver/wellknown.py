@@ -1,7 +1,5 @@
 """The paths that are the same for every cluster: version, discovery, OpenAPI."""
 
-from __future__ import annotations
-
 import msgspec
 
 from chaos.lab.apiserver import discovery, openapi

@@ -4,8 +4,6 @@ Rules of the endpointslice controller (staging/src/k8s.io/endpointslice utils.go
 condition and not terminating, serving means the condition alone. Each IP family of a Service has slices of its own.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from chaos.lab.objects.pods import Pod

@@ -5,8 +5,6 @@ ready; after the eviction time its Pods are deleted, those of DaemonSets excepte
 away; conditions are then the node's own business.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 

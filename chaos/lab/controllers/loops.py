@@ -4,14 +4,11 @@ Level-triggered: whatever changed, the loops look at everything and do what is m
 scheduling.py, endpoints.py and lifecycle.py; this is the shell.
 """
 
-from __future__ import annotations
-
 import random
 import sys
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from functools import partial
-from typing import TypeVar
 
 import anyio
 import msgspec
@@ -32,8 +29,6 @@ from cluster.api.watch import Change, Deleted, Upserted
 from cluster.api.wire import KubeObject
 from cluster.errors import ApiError, ClusterError
 from cluster.objects import ObjectMeta
-
-K = TypeVar("K", bound=KubeObject)
 
 # Changes come in flocks; one look serves a flock.
 _SETTLE_S = 0.03
@@ -72,7 +67,7 @@ class Controllers:
         self._written: dict[str, object] = {}
         self._with_endpoints: dict[str, str] = {}
 
-    def _reflector(self, path: str, item: type[K]) -> Reflector[K]:
+    def _reflector[K: KubeObject](self, path: str, item: type[K]) -> Reflector[K]:
         return Reflector(self._api, path, item, rng=self._rng)
 
     async def run(self) -> None:
@@ -122,7 +117,7 @@ class Controllers:
         self._changed.set()
         self._served.set()
 
-    def _on_any(self, _: Change[K]) -> None:
+    def _on_any[K: KubeObject](self, _: Change[K]) -> None:
         self._wake()
 
     def _on_pod(self, change: Change[Pod]) -> None:

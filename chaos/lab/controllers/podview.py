@@ -3,8 +3,6 @@
 Without the second part a loop would make a Pod again because its first one has not come back by the watch.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Mapping
 

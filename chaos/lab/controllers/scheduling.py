@@ -1,7 +1,5 @@
 """Which node a Pod goes to. Pure; a much reduced kube-scheduler and daemon set controller."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from chaos.lab.objects.nodes import Node, Taint

@@ -4,8 +4,6 @@ A changed template replaces Pods: a DaemonSet deletes the one that is to go and 
 Deployment makes the successor first (RollingUpdate) or deletes all first (Recreate).
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 All of it happens in the lab's mount namespaces. Every function raises OSError.
 """
 
-from __future__ import annotations
-
 import uuid
 from pathlib import Path
 from typing import Final

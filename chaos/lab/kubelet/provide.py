@@ -1,7 +1,5 @@
 """What a lab with real kubelets needs before it starts: root, programs, and the images that its nodes import."""
 
-from __future__ import annotations
-
 import hashlib
 import io
 import json

@@ -1,7 +1,5 @@
 """What service accounts have asked a real API server for, read from its audit log."""
 
-from __future__ import annotations
-
 from collections import Counter
 from pathlib import Path
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Carries the lab's own connections to a kube-apiserver, which cannot take over a listening socket."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from ipaddress import IPv4Address

@@ -1,7 +1,5 @@
 """Runs the Pods of Jobs on a control plane without nodes, so that Helm's hooks end."""
 
-from __future__ import annotations
-
 import subprocess
 import threading
 from typing import Any, Final, Self

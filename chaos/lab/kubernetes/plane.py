@@ -1,7 +1,5 @@
 """A real control plane in the caller's network namespace: etcd, kube-apiserver and kube-controller-manager."""
 
-from __future__ import annotations
-
 import json
 import secrets
 import shutil

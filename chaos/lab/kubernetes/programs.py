@@ -195,7 +195,7 @@ def _build(name: str, source: Source, directory: Path) -> None:
         searched = name in _KNOWN and directory == CACHE
         other = "name its directory in KUBEBUILDER_ASSETS" if searched else f"put it at {directory / name}"
         raise LabError(
-            f"{name} is missing: install Go 1.25 or later from https://go.dev/dl to build it, or {other}"
+            f"{name} is missing: install Go 1.27 or later from https://go.dev/dl to build it, or {other}"
         )
     print(f"building {name} {source.version} into {directory}; minutes, once", file=sys.stderr)
     # Programs of one module share the versions of their libraries, so Go compiles each library once.

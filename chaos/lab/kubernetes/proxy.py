@@ -1,7 +1,5 @@
 """kube-proxy on a node of the lab, in the place of the lab's own data path."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

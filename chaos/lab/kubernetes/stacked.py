@@ -5,8 +5,6 @@ Each node runs etcd, an API server, a controller manager and a scheduler.
 An API server knows only its node's etcd, and the node's other programs know only that API server.
 """
 
-from __future__ import annotations
-
 import secrets
 import shutil
 from datetime import UTC, datetime

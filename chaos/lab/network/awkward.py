@@ -1,7 +1,5 @@
 """Segments with a fault: a partition, a lossy cable, ARP and NDP suppression, or a host that answers everything."""
 
-from __future__ import annotations
-
 import re
 import sys
 import time

@@ -19,8 +19,6 @@ after --age seconds.
 Says `ready` on standard output, and runs until it is ended.
 """
 
-from __future__ import annotations
-
 import argparse
 import select
 import socket

@@ -1,7 +1,5 @@
 """The BGP routers of a lab: which program each one is, and whom it talks to."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 

@@ -4,15 +4,12 @@
 kube-proxy do, as far as the lab needs it.
 """
 
-from __future__ import annotations
-
 import os
 import random
 import shutil
 import sys
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import TypeVar
 
 import anyio
 import msgspec
@@ -42,8 +39,6 @@ from cluster.api.reflector import Reflector
 from cluster.api.watch import Change, Deleted, Upserted
 from cluster.api.wire import KubeObject
 from cluster.errors import ApiError, ClusterError
-
-K = TypeVar("K", bound=KubeObject)
 
 VERSION = "v1.32.0"
 _SYSCTLS = {
@@ -130,7 +125,7 @@ class Agent:
         self._tasks.start_soon(services.run, applier.on_service)
         self._tasks.start_soon(slices.run, applier.on_slice)
 
-    def _reflector(self, path: str, item: type[K], field_selector: str) -> Reflector[K]:
+    def _reflector[K: KubeObject](self, path: str, item: type[K], field_selector: str) -> Reflector[K]:
         return Reflector(
             self._api,
             path,

@@ -1,9 +1,6 @@
 """Keeps a node's nftables rules equal to what the API says. The rules themselves are dataplane.py's."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import TypeVar
 
 import anyio
 
@@ -15,8 +12,6 @@ from chaos.lab.plan import NodePlan
 from chaos.lab.tools import nft
 from cluster.api.watch import Change, Deleted, Synced, Upserted
 from cluster.api.wire import KubeObject
-
-K = TypeVar("K", bound=KubeObject)
 
 # Many changes come together; one transaction serves them all.
 _SETTLE_S = 0.05
@@ -53,7 +48,7 @@ class Applier:
         """Handler of the EndpointSlice reflector."""
         self._take(change, self._slices)
 
-    def _take(self, change: Change[K], store: dict[str, K]) -> None:
+    def _take[K: KubeObject](self, change: Change[K], store: dict[str, K]) -> None:
         match change:
             case Upserted(obj=found):
                 store[found.metadata.key] = found

@@ -3,8 +3,6 @@
 Without it a client that keeps its UDP port talks to a dead endpoint for as long as it goes on talking.
 """
 
-from __future__ import annotations
-
 import socket
 import struct
 from collections.abc import Iterator, Mapping

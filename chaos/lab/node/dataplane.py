@@ -8,8 +8,6 @@ on that node (KEP-1669).
 Unlike kube-proxy, these rules ignore session affinity.
 """
 
-from __future__ import annotations
-
 import functools
 import hashlib
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,5 @@
 """One node as the engine sees it: the agent process that is PID 1 in the node's namespaces, and its control pipe."""
 
-from __future__ import annotations
-
 import os
 import signal
 import socket

@@ -3,8 +3,6 @@
 A speaker behaves differently after a boot, so the machine's uptime must not count.
 """
 
-from __future__ import annotations
-
 import time
 from pathlib import Path
 from typing import Final

@@ -1,7 +1,5 @@
 """Where a Pod must run, and where it must not. Preferences are not read: the lab spreads replicas anyway."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 import msgspec

@@ -1,7 +1,5 @@
 """What objects of several kinds have in common."""
 
-from __future__ import annotations
-
 import msgspec
 
 from cluster.objects import ObjectMeta

@@ -1,7 +1,5 @@
 """Nodes and the Leases that they renew."""
 
-from __future__ import annotations
-
 import msgspec
 
 from chaos.lab.objects.base import Condition, Meta, Object

@@ -1,7 +1,5 @@
 """Pods, and the Secrets and ConfigMaps that their containers read."""
 
-from __future__ import annotations
-
 import msgspec
 
 from chaos.lab.objects.affinity import Affinity

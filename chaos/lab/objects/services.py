@@ -1,7 +1,5 @@
 """Services and their EndpointSlices."""
 
-from __future__ import annotations
-
 import msgspec
 
 from chaos.lab.objects.base import Meta, Object

@@ -1,7 +1,5 @@
 """Deployments and DaemonSets."""
 
-from __future__ import annotations
-
 from chaos.lab.objects.base import Meta, Object
 from chaos.lab.objects.pods import PodTemplate
 

@@ -3,8 +3,6 @@
 Pure.
 """
 
-from __future__ import annotations
-
 
 class RestartBackoff:
     """The first restart is at once, then the pause doubles; a run of twice the longest pause forgets all. Seconds."""

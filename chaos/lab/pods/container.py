@@ -1,7 +1,5 @@
 """One run of a container: a process that is PID 1 of its own pid, mount and ipc namespaces."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import shutil

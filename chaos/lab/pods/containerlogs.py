@@ -1,7 +1,5 @@
 """Where the logs of containers are: `NODE/NAMESPACE_POD_UID/CONTAINER/RUN.log` below one directory."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

@@ -1,7 +1,5 @@
 """An image in a file, as `make image` and `docker save` write it: its root file system and how its program starts."""
 
-from __future__ import annotations
-
 import shutil
 import subprocess
 from pathlib import Path

@@ -4,8 +4,6 @@ What the kubelet's pod worker does (pkg/kubelet/pod_workers.go), reduced to rest
 run first, one after the other.
 """
 
-from __future__ import annotations
-
 import signal
 import time
 from collections.abc import Awaitable, Callable, Mapping

@@ -3,8 +3,6 @@
 The node answers for the gateway address on each veth, and everything passes its forwarding and its nftables.
 """
 
-from __future__ import annotations
-
 import contextlib
 from collections.abc import Sequence
 from ipaddress import IPv4Address, IPv4Network, IPv6Address

@@ -4,8 +4,6 @@ Rules are the kubelet's (kubelet_pods.go, kuberuntime_container.go); what is mis
 reason.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

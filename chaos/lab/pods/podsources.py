@@ -1,17 +1,11 @@
 """Fetches from the API what a Pod is made of: Secrets, ConfigMaps, the token of its service account."""
 
-from __future__ import annotations
-
-from typing import TypeVar
-
 import msgspec
 
 from chaos.lab.objects.pods import ConfigMap, Pod, Secret
 from chaos.lab.pods.podplan import File, NotYet, Sources, named_sources
 from cluster.api.client import ApiClient
 from cluster.errors import ApiError
-
-T = TypeVar("T")
 
 TOKEN_DIR = "/var/run/secrets/kubernetes.io/serviceaccount"
 _TOKEN_LIFE_S = 7 * 86400
@@ -64,7 +58,7 @@ async def fetch_service_account(api: ApiClient, pod: Pod) -> list[File]:
     return [File(path, text.encode(), 0o644) for path, text in texts.items()]
 
 
-async def _get(api: ApiClient, path: str, model: type[T]) -> T | None:
+async def _get[T](api: ApiClient, path: str, model: type[T]) -> T | None:
     try:
         return await api.get(path, model)
     except ApiError as error:

@@ -1,7 +1,5 @@
 """The status of a Pod, from what its containers do. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Liveness, readiness and startup probes: the counting (pure) and the asking (httpGet and tcpSocket)."""
 
-from __future__ import annotations
-
 import ssl
 
 import anyio

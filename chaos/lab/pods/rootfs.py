@@ -4,8 +4,6 @@ Built in the mount namespace of the container-to-be. A directory that must hold 
 is "opened": made anew on a tmpfs, with every child of the source's directory bound into it.
 """
 
-from __future__ import annotations
-
 import contextlib
 import errno
 import os

@@ -3,8 +3,6 @@
 A runtime's profile lists the calls that it allows. This one refuses the best-known of the others, also with EPERM.
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import os

@@ -1,7 +1,5 @@
 """Volumes of Pods on a node's own tmpfs: written before the containers start, gone with the Pod or the node's power."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from collections.abc import Iterable, Mapping

@@ -1,12 +1,8 @@
 """BIRD 2 or 3 as a router: one process, one configuration file, answers for people that are read line by line."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
-from typing import ClassVar, Final
-
-from typing_extensions import override
+from typing import ClassVar, Final, override
 
 from chaos.lab.errors import LabError
 from chaos.lab.routers.config import Bfd, BgpNeighbour, RouterConfig

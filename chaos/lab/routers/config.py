@@ -4,8 +4,6 @@ The routers of a lab have the settings that docs/reference/bgp.md asks of users,
 a shorter timer would hide what users see.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final, Literal
 

@@ -1,12 +1,9 @@
 """FRR as a router: zebra writes the kernel's routes, bgpd and bfdd speak to the neighbours."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
-from typing import ClassVar, Final
+from typing import ClassVar, Final, override
 
 import msgspec
-from typing_extensions import override
 
 from chaos.lab.routers.config import BgpNeighbour, RouterConfig
 from chaos.lab.routers.router import Router

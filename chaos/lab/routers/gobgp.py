@@ -1,12 +1,9 @@
 """GoBGP: it keeps a table of routes and writes none into the kernel."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
-from typing import ClassVar, Final
+from typing import ClassVar, Final, override
 
 import msgspec
-from typing_extensions import override
 
 from chaos.lab.errors import LabError
 from chaos.lab.routers.config import BgpNeighbour, RouterConfig

@@ -1,7 +1,5 @@
 """The examples of docs/reference/bgp.md, with a lab's addresses. It needs a checkout."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from pathlib import Path

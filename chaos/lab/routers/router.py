@@ -1,7 +1,5 @@
 """A BGP router in a network namespace: its daemons from start to end, and what every program has in common."""
 
-from __future__ import annotations
-
 import abc
 import shutil
 import subprocess

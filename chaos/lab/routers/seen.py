@@ -1,7 +1,5 @@
 """What a router says about its routes and sessions, in the same words for every program. Pure."""
 
-from __future__ import annotations
-
 import ipaddress
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

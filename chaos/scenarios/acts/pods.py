@@ -1,7 +1,5 @@
 """Steps that replace Pods, and wait for their successors."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterable
 from typing import Final

@@ -1,7 +1,5 @@
 """Cut the power of nodes, and give it back."""
 
-from __future__ import annotations
-
 import anyio
 
 from chaos.stage import Stage

@@ -1,7 +1,5 @@
 """Block the ring's port on a node, and open it again."""
 
-from __future__ import annotations
-
 from chaos.errors import ChaosError
 from chaos.stage import Stage
 

@@ -1,7 +1,5 @@
 """Steps that make a switch or a foreign host answer for the VIPs, and check that speakers report it."""
 
-from __future__ import annotations
-
 import contextlib
 import time
 from collections.abc import Collection, Iterable

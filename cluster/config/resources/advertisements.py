@@ -1,7 +1,5 @@
 """Parses single L2Advertisement, BGPAdvertisement and Community objects. An invalid one raises ConfigError."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from contextlib import suppress
@@ -25,11 +23,13 @@ from cluster.config.values import community
 from cluster.errors import ConfigError
 from cluster.text import quoted, shown
 
-A_co = TypeVar("A_co", bound=Advertisement, covariant=True)
 _LARGE: Final = re.compile(r"large:([0-9]+):([0-9]+):([0-9]+)")
 
 
-class Attached(NamedTuple, Generic[A_co]):
+A_co = TypeVar("A_co", bound=Advertisement, covariant=True)
+
+
+class Attached(NamedTuple, Generic[A_co]):  # noqa: UP046 - mypy would infer that a NamedTuple is invariant
     """An advertisement with the `pools` that it selects. `named` is its spec.ipAddressPools, as written."""
 
     advertisement: A_co

@@ -3,12 +3,10 @@
 A failed check raises ConfigError.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Hashable, Iterable
 from functools import cache
-from typing import Final, TypeVar, get_args
+from typing import Final, get_args
 
 import msgspec
 from msgspec import inspect
@@ -23,14 +21,12 @@ from cluster.errors import ConfigError
 from cluster.fielderrors import in_words
 from cluster.text import quoted
 
-T = TypeVar("T")
-H = TypeVar("H", bound=Hashable)
 _UNKNOWN: Final = re.compile(r"Object contains unknown field `(.*?)`(?: - at `\$([^`]*)`)?", re.DOTALL)
 _AROUND_PEER: Final = ("apiVersion", "kind", "metadata", "spec", "name", "namespace", "labels", "annotations")
 _PEER_FIELDS: Final = [each.lower() for each in (*PeerSpec.__struct_encode_fields__, *_AROUND_PEER)]
 
 
-def spec_of(resource: Resource, model: type[T]) -> T:
+def spec_of[T](resource: Resource, model: type[T]) -> T:
     """Convert the resource's `spec` to the Struct `model`. Raises ConfigError for an unknown or invalid field."""
     try:
         return msgspec.convert(resource.spec, model)
@@ -90,7 +86,7 @@ def _unknown(name: str, path: str, model: object) -> ConfigError:
     )
 
 
-def unique(entries: Iterable[H], path: str) -> tuple[H, ...]:
+def unique[H: Hashable](entries: Iterable[H], path: str) -> tuple[H, ...]:
     """Return the entries as a tuple. Raises ConfigError if one is a duplicate."""
     seen: dict[H, int] = {}
     for number, entry in enumerate(entries):

@@ -1,19 +1,14 @@
 """Which BGPPeers or BGPAdvertisements contradict each other, without trying every pair. Pure."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
 from functools import reduce
 from operator import or_
-from typing import Generic, NamedTuple, TypeVar
+from typing import NamedTuple
 
 from cluster.config.labelindex import LabelIndex
 from cluster.config.model import BgpAdvertisement, Peer
 from cluster.config.selectors import Selector
-
-T = TypeVar("T", Peer, BgpAdvertisement)
-K = TypeVar("K", bound=Hashable)
 
 
 class Claim(NamedTuple):
@@ -66,7 +61,7 @@ class Nodes:
         return self._matched[selector]
 
 
-class Conflicts(Generic[T]):
+class Conflicts[T: (Peer, BgpAdvertisement)]:
     """An index of BGPPeers or BGPAdvertisements that finds those in conflict with a given object.
 
     A conflict requires that both objects have an identical node selector, or that one applies to all nodes. Different
@@ -128,5 +123,5 @@ class Conflicts(Generic[T]):
         return self._names[(found & -found).bit_length() - 1] if found else None
 
 
-def _union(sets: Mapping[K, int], keys: Iterable[K]) -> int:
+def _union[K: Hashable](sets: Mapping[K, int], keys: Iterable[K]) -> int:
     return reduce(or_, (sets.get(key, 0) for key in keys), 0)

@@ -1,7 +1,5 @@
 """Generates the CRDs from the msgspec Structs. `make generate` writes them to manifests/crds.yaml and to the chart."""
 
-from __future__ import annotations
-
 import json
 import sys
 from typing import Any, Final

@@ -4,8 +4,6 @@ The rules use the CEL of Kubernetes 1.25. Every string that a rule reads needs a
 around it, because the API server refuses a CRD whose rules have too high an estimated cost.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 
 import msgspec

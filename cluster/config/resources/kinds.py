@@ -1,7 +1,5 @@
 """Defines the nine `metallb.io` kinds, and the type of an unvalidated object of any of them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Annotated, Final, NamedTuple
 

@@ -3,12 +3,10 @@
 That version is kept in memory, until the object is deleted or the process ends.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from cluster.config.lookup import Lookup
 from cluster.config.model import BgpAdvertisement, LargeCommunity, Peer, Pool
@@ -17,9 +15,6 @@ from cluster.config.resources.conflicts import Conflicts, for_all_nodes
 from cluster.config.resources.kinds import BGP_ADVERTISEMENT, PEER, Kind
 from cluster.config.resources.pools import WrittenPool
 from cluster.errors import ConfigError
-
-T = TypeVar("T", Peer, BgpAdvertisement)
-V = TypeVar("V")
 
 
 class Routed(NamedTuple):
@@ -72,11 +67,11 @@ class LastGood:
         return {name: item for name, item in same.advertisements.items() if fits(item, now)} if same else {}
 
 
-def _except(named: Mapping[str, V], name: str) -> dict[str, V]:
+def _except[V](named: Mapping[str, V], name: str) -> dict[str, V]:
     return {key: item for key, item in named.items() if key != name}
 
 
-def select_usable(
+def select_usable[T: (Peer, BgpAdvertisement)](
     written: Mapping[str, T],
     invalid: Collection[str],
     last: Mapping[str, T],

@@ -3,11 +3,9 @@
 An invalid object keeps the version that the copy has (docs/decisions/058-stored-pools.md).
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import Mapping
-from typing import Final, Literal, TypeVar
+from typing import Final, Literal
 
 import msgspec
 from msgspec.structs import replace
@@ -22,8 +20,6 @@ from cluster.config.resources.whole import Resources, read_resources
 from cluster.errors import ConfigError
 from cluster.objects import ConfigMap
 from cluster.text import shown
-
-T = TypeVar("T")
 
 NAME: Final = "vipring-last-valid"
 """The name of the ConfigMap with the last valid pools.
@@ -104,7 +100,7 @@ def stored_in(config_map: ConfigMap, lb_class: str) -> LastValid:
     return replace(decoded(text_in(config_map)), held=held)
 
 
-def _parsed(key: str, text: str, model: type[T]) -> T:
+def _parsed[T](key: str, text: str, model: type[T]) -> T:
     try:
         return msgspec.json.decode(text, type=model)
     except (msgspec.DecodeError, RecursionError, UnicodeError) as error:

@@ -4,12 +4,10 @@ The choice depends on no order of events, and is the same when it is repeated wi
 versions. That is why all processes agree (docs/decisions/130-invalid-pools.md).
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right, insort
 from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from functools import cached_property
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from cluster.address import Address, Network, by_number
 from cluster.config.lookup import Bound, bounds
@@ -17,7 +15,7 @@ from cluster.config.prefixes import MAX_PREFIXES, Prefix, find_overlap, overlaps
 from cluster.config.resources.pools import TOO_MANY, WrittenPool
 from cluster.text import shown
 
-InUse: TypeAlias = Callable[[], Iterable[tuple[Address, str]]]
+type InUse = Callable[[], Iterable[tuple[Address, str]]]
 """Lists the addresses that Services have, each with the pool that it is said to come from, or with ""."""
 _ONCE: Final = "an address must be listed once"
 

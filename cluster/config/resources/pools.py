@@ -1,7 +1,5 @@
 """Parses a single IPAddressPool object."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from itertools import islice

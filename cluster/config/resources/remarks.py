@@ -1,7 +1,5 @@
 """Warnings about fields of a valid resource that are accepted, but are adjusted or have no effect."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 
 from cluster.config.bfd import NO_ECHO_FUNCTION

@@ -1,7 +1,5 @@
 """`spec` of each resource, with MetalLB's names and defaults. manifests/crds.yaml is made of these Structs."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 
 from msgspec import Meta

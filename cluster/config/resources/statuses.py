@@ -3,8 +3,6 @@
 Conditions on the configuration kinds are vipring's addition. All other fields have MetalLB's names.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Annotated
 

@@ -1,13 +1,11 @@
 """Validates all resources of a namespace together, and builds the Config and each object's errors and warnings."""
 
-from __future__ import annotations
-
 import dataclasses
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
 from types import MappingProxyType
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from cluster.annotations import bad_values, ignored
 from cluster.config import nexthops
@@ -43,7 +41,6 @@ from cluster.config.resources.remarks import warnings_for
 from cluster.errors import ConfigError
 from cluster.text import few, quoted, shown
 
-T = TypeVar("T")
 Resources = Mapping[Kind, Mapping[str, Resource]]
 """The `metallb.io` objects of a namespace, keyed by kind and then by name."""
 _BGP_KINDS: Final = (PEER, BGP_ADVERTISEMENT, BFD_PROFILE, COMMUNITY)
@@ -223,7 +220,7 @@ class _Reader:
     def _invalid(self, kind: Kind) -> set[str]:
         return {error.name for error in self.errors if error.kind is kind}
 
-    def _parse_all(self, kind: Kind, read: Callable[[Resource], T]) -> dict[str, T]:
+    def _parse_all[T](self, kind: Kind, read: Callable[[Resource], T]) -> dict[str, T]:
         """Parse each object of a kind, and record its error or warnings.
 
         Returns the valid ones by name, oldest first.

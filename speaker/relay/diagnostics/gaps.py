@@ -1,7 +1,5 @@
 """Diagnoses why the relay could not preserve an address's open connections if the address moved. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator
 
 from cluster.address import Address

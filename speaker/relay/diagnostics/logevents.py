@@ -1,7 +1,5 @@
 """Builds the relay's log events. Those of its availability are in speaker/relay/availability.py. Pure."""
 
-from __future__ import annotations
-
 from announcer.relay.messages import FlowsDeleted, Restored, ShortageChanged
 from speaker.logevents import Line
 from speaker.relay.probing.verdicts import NeighbourChanged

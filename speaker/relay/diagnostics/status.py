@@ -1,7 +1,5 @@
 """Describes the relay's core for /status. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 from announcer.relay.messages import MAX_MAPS, ClientListUsage

@@ -1,12 +1,10 @@
 """Decides which endpoints on unreachable nodes get no new flows, and which conntrack entries to delete. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from ipaddress import ip_address
 from itertools import islice
 from socket import AF_INET, AF_INET6, inet_pton  # noqa: TID251 - it only parses text
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -47,7 +45,7 @@ class User(msgspec.Struct, frozen=True, gc=False):
     endpoints: Sequence[Endpoint]
 
 
-Found: TypeAlias = Mapping[bytes, tuple[str, bool, bool, bool]]
+type Found = Mapping[bytes, tuple[str, bool, bool, bool]]
 """The endpoints on unreachable nodes, by packed IP.
 
 Each value holds the endpoint's node, whether to drop a new flow's first packet if it cannot be relayed elsewhere,
@@ -126,7 +124,7 @@ def _packed(text: str, family: int) -> bytes:
     """
     try:
         return inet_pton(family, text)
-    except (OSError, ValueError):
+    except OSError, ValueError:
         return b""
 
 

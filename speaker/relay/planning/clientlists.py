@@ -3,8 +3,6 @@
 Each namespace gets its own list, so that a flood of connections cannot fill another namespace's.
 """
 
-from __future__ import annotations
-
 import sys
 import zlib
 from collections import Counter

@@ -4,8 +4,6 @@ Every node has relay rules for every Service address. But an address is tracked 
 this node: because the node announces it, is in its relay group, or gets a share of its spread connections.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Mapping
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Keeps nodes in an address's relay group after a Service or configuration change has moved the address. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from itertools import takewhile
 

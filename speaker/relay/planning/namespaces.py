@@ -1,7 +1,5 @@
 """Plans which endpoints each Service address avoids, from the probe results of its own namespace. Pure."""
 
-from __future__ import annotations
-
 import sys
 import zlib
 from collections.abc import Iterable, Iterator, Sequence

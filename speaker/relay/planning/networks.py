@@ -4,8 +4,6 @@ A *secondary network* is an interface on which clients arrive, but on which no N
 relayed over a *transit link* on the nodes' own segment: see docs/decisions/065-second-networks.md.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 
 from announcer.layer2.segment.ports import Port, interface_roles

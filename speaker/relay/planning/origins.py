@@ -5,8 +5,6 @@ filter source addresses. The last node visited then handles the packet itself, w
 conntrack entry was lost, and may leave a stale connection hanging.
 """
 
-from __future__ import annotations
-
 import zlib
 from collections.abc import Collection, Iterable, Mapping
 from itertools import product

@@ -5,8 +5,6 @@ traffic to it without waiting for the maps to be recomputed. Each namespace has 
 namespaces' maps are computed round-robin.
 """
 
-from __future__ import annotations
-
 from array import array
 from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping

@@ -1,7 +1,5 @@
 """Tracks the ports of each spread address, so that the rules can tell spread, unspread and closed ports apart. Pure."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from announcer.relay.messages import OtherPort, PortsListed, ServicePort

@@ -4,8 +4,6 @@ A node keeps its share while its speaker restarts, because its kernel keeps forw
 move UDP flows to other Pods. A dead node loses its share through failed probes, not through the ring.
 """
 
-from __future__ import annotations
-
 from gossip.member import MemberView
 from speaker.decide.readonly import DecisionView
 from speaker.ring.members import seen

@@ -1,10 +1,8 @@
 """Selects the endpoints to probe with TCP SYNs when their node does not answer pings. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from ipaddress import ip_address
-from typing import Final, Protocol, TypeAlias
+from typing import Final, Protocol
 
 from announcer.relay.probes import EndpointAddress
 from cluster.address import is_special
@@ -19,7 +17,7 @@ MAX_READ: Final = 5000
 CONTROLLER: Final = (MANAGED_BY, "endpointslice-controller.k8s.io")
 """The label of EndpointSlices that Kubernetes derives from Pods. Slices without it can list false IPs or nodes."""
 
-Listed: TypeAlias = tuple[EndpointAddress, ...]
+type Listed = tuple[EndpointAddress, ...]
 """The IP address of one endpoint, paired with each port on which it is probed."""
 
 

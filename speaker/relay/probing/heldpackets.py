@@ -4,8 +4,6 @@ Neither reaches a majority of nodes. An isolated node must not reset the other n
 returns. The last survivor must reset them, so that their clients do not hang.
 """
 
-from __future__ import annotations
-
 from announcer.relay.messages import ReadCounters
 from speaker.relay.probing.nodestate import NodeRecords
 from speaker.relay.probing.targets import SILENT_S

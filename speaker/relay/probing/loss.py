@@ -3,8 +3,6 @@
 See docs/decisions/114-lossy-and-frozen-neighbours.md.
 """
 
-from __future__ import annotations
-
 import math
 from typing import Final, NamedTuple
 

@@ -4,8 +4,6 @@ To an isolated node, every other node looks dead. The same holds for a node whos
 forwards. See docs/decisions/078-resets.md#the-grace-period.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """What the ring and the speaker Pods say about each node, as far as the probes need it. Pure."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 

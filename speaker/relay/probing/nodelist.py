@@ -1,7 +1,5 @@
 """The Nodes that can be probed, including recently deleted ones, and their addresses. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Container, Iterable, Mapping
 from itertools import chain

@@ -6,8 +6,6 @@ node, and `NodeRecords._next_phase` decides when a grace period ends. All other 
 docs/internals/relay.md#node-states has the diagram, and what the relay does in each state.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Callable, Container, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ A path probe imitates a client inside the secondary network. It does not detect 
 the clients behind a router there, unless the default route uses that router.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final
 

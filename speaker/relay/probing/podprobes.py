@@ -5,8 +5,6 @@ and may even forge endpoints. So each namespace is probed separately, and its re
 (decision 073). After a node's reboot, the SYNs also show which of its listed Pods accept connections again.
 """
 
-from __future__ import annotations
-
 import heapq
 import itertools
 import math

@@ -4,8 +4,6 @@ Probing every node would fill the kernel's neighbour table, and make it broadcas
 sample and the nodes that its decisions depend on: docs/decisions/099-probes-in-large-clusters.md.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from itertools import islice, takewhile

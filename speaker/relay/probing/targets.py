@@ -1,7 +1,5 @@
 """What speaker/relay/probing/nodeprobes.py knows about each probed address. Pure."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The results of probing other nodes and their Pods, in the form that the planner and the resets read."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum

@@ -1,7 +1,5 @@
 """Decides when to send TCP keepalive probes to a dead node's clients, so that idle connections are reset too. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from announcer.relay.messages import ProbeClients

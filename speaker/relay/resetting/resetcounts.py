@@ -1,10 +1,8 @@
 """Counts the connections that this speaker ends, in total and for each dead node. Sans-IO."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Final, TypeAlias
+from typing import Final
 
 from announcer.relay.messages import ConnectionsReset
 
@@ -18,7 +16,7 @@ Many resets begin only when the grace period ends, and the line should include t
 EXPECTED_S: Final = 120.0
 """How long after the latest reset command the relay process's reports still add to the reset statistics."""
 
-Order: TypeAlias = tuple[int, bytes, int]
+type Order = tuple[int, bytes, int]
 """The key that matches a `ConnectionsReset` event to its command.
 
 It has the ID of the node failure, the packed endpoint IP and the port.

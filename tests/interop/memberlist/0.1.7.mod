@@ -1,6 +1,6 @@
 module vipring/tests/interop/memberlist
 
-go 1.20
+go 1.27
 
 require github.com/hashicorp/memberlist v0.1.7
 

@@ -1,7 +1,5 @@
 """`vipring drill` as a user runs it, from a machine on the segment: its gap is the one that the lab records."""
 
-from __future__ import annotations
-
 import signal
 
 import pytest

@@ -3,8 +3,6 @@
 VIPRING_SCREENSHOTS=DIRECTORY saves pictures of it.
 """
 
-from __future__ import annotations
-
 import re
 import time
 from collections import Counter

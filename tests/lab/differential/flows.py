@@ -34,7 +34,7 @@ class Flow:
     `epoch` goes into each packet's traffic class, and so into kube-proxy's choice.
     """
 
-    def __init__(self, clients: "Clients", name: str, port: int, patience_s: float) -> None:
+    def __init__(self, clients: Clients, name: str, port: int, patience_s: float) -> None:
         self.clients = clients
         self.name = name
         self.port = port
@@ -125,7 +125,7 @@ class Tcp(Flow):
 class Udp(Flow):
     pod = None
 
-    def __init__(self, clients: "Clients", name: str, port: int, patience_s: float) -> None:
+    def __init__(self, clients: Clients, name: str, port: int, patience_s: float) -> None:
         super().__init__(clients, name, port, patience_s)
         self.socket = clients.host.socket(clients.version, socket.SOCK_DGRAM)
         self.socket.bind(("", port))

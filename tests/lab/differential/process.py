@@ -35,7 +35,7 @@ class _WouldWaitError(Exception):
 class Process:
     """Takes the place of a simulated kernel. `heard` gets its events."""
 
-    running: "Process"
+    running: Process
 
     def __init__(self, node: Node, clock: Callable[[], float], heard: Callable[[object], None]) -> None:
         self._node = node

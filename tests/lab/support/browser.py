@@ -1,7 +1,5 @@
 """Chromium for the tests of the page, and axe-core to check it for accessibility."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import tarfile

@@ -3,8 +3,6 @@
 python -m tests.lab.support.drill_lab 10      # so many drills in one lab, and how far each was off
 """
 
-from __future__ import annotations
-
 import asyncio
 import subprocess
 import sys

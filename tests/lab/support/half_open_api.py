@@ -3,8 +3,6 @@
 Prints one JSON object: error, recovered.
 """
 
-from __future__ import annotations
-
 import json
 import random
 

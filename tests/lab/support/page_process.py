@@ -1,7 +1,5 @@
 """Runs a command that serves the web page, and reads the page's overview."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from contextlib import contextmanager

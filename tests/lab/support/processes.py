@@ -4,8 +4,6 @@ The caller must run in a namespace of its own (`tests/lab/test_speakers.py` sees
 carries the addresses of all nodes, 198.18.0.11 for n1 and so on.
 """
 
-from __future__ import annotations
-
 import contextlib
 import json
 import os

@@ -1,10 +1,7 @@
 """Pods, Services and waiting for them, in the lab that the tests of the lab itself share."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from pathlib import Path
-from typing import TypeVar
 
 import anyio
 
@@ -14,8 +11,6 @@ from chaos.lab.lab import Lab
 from chaos.lab.objects.pods import Pod
 from chaos.lab.objects.services import Endpoint, EndpointSlice
 from chaos.lab.settings import LabSettings
-
-T = TypeVar("T")
 
 SETTINGS = LabSettings(
     heartbeat_s=1.0,
@@ -29,7 +24,7 @@ PODS = "/api/v1/namespaces/default/pods"
 SOON_S = 20.0
 
 
-async def wait(lab: Lab, condition: Callable[[], Awaitable[T]], seconds: float, what: str) -> T:
+async def wait[T](lab: Lab, condition: Callable[[], Awaitable[T]], seconds: float, what: str) -> T:
     """Lab.wait that shows the state of the lab when it was in vain."""
     try:
         return await lab.wait(condition, seconds, what)

@@ -3,7 +3,6 @@
 import itertools
 from collections.abc import Callable
 from ipaddress import ip_network
-from typing import TypeVar
 
 import msgpack
 import pytest
@@ -45,8 +44,6 @@ from tests.property.gossip.strategies import (
     states,
     u32,
 )
-
-T = TypeVar("T")
 
 
 def entropy(size: int) -> bytes:
@@ -188,7 +185,7 @@ def outcome(read: Callable[[], object]) -> object:
 @example(Ping, [("SeqNo", 1), ("Node", "a"), ("SourceAddr", b"\xff" * 16)], False, b"")
 @example(Ping, [("SeqNo", 1), ("Node", "\U0001f600" * 128)], False, b"")
 def test_pings_and_acks_are_read_alike_the_quick_way_and_the_thorough_one(
-    struct: type[Ping] | type[Ack], fields: list[tuple[str | int, object]], typed: bool, rest: bytes
+    struct: type[Ping | Ack], fields: list[tuple[str | int, object]], typed: bool, rest: bytes
 ) -> None:
     items = b"".join(msgpack.packb(item, use_bin_type=typed) for field in fields for item in field)
     body = bytes((0x80 + len(fields),)) + items + rest

@@ -1,14 +1,11 @@
 """What the API server has, and what each node has read of it so far."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address
-from typing import Literal, TypeAlias
+from typing import Literal, override
 
 from msgspec.structs import replace
-from typing_extensions import override
 
 from cluster.address import Address
 from cluster.annotations import UNANNOUNCED
@@ -25,7 +22,7 @@ from tests.unit.speaker.builders import piece, service
 
 CONFIG = Config(pools=(Pool("lan", "layer2", tuple(NETWORKS.values())),))
 
-Kind: TypeAlias = Literal["services", "slices", "nodes"]
+type Kind = Literal["services", "slices", "nodes"]
 """Objects of one kind reach a node in the order of their changes: there is a watch for each."""
 
 
@@ -72,7 +69,7 @@ class VipV6(IPv6Address):
         return self._hash
 
 
-Vip: TypeAlias = VipV4 | VipV6
+type Vip = VipV4 | VipV6
 
 
 @dataclass(slots=True)

@@ -1,7 +1,5 @@
 """How long an address may be without an owner, by the faults that are near in time."""
 
-from __future__ import annotations
-
 import math
 from typing import Final, NamedTuple
 

@@ -4,11 +4,9 @@ Every host sends to every address there is. A datagram is taken by the kernel of
 to, whoever announces the address; it is served if that node does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from announcer.layer2.claims.reannouncements import GATEWAY_BACK_ALONE_S
 from announcer.layer2.gratuitous import FRAMES_S
@@ -36,7 +34,7 @@ REPLUGGED_S: Final = 1.0 + PERIOD_S
 """A node at another port of the switch is found there: it asks a neighbour every second."""
 RETURNS_S: Final = 10.0
 """From the end of an outage until every link counts again."""
-Of: TypeAlias = tuple[str, Vip]
+type Of = tuple[str, Vip]
 
 
 class BrokenPromiseError(AssertionError):

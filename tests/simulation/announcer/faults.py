@@ -1,14 +1,11 @@
 """Random faults on a simulated segment, what the ring makes of them, and the promises that must hold all the way."""
 
-from __future__ import annotations
-
 import math
 import random
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from ipaddress import IPv4Address
-from typing import TypeVar
 
 from announcer.layer2.claims.states import State
 from announcer.layer2.responder import GAP_S
@@ -19,8 +16,6 @@ from tests.simulation.announcer.clients import BrokenPromiseError, Clients, Prom
 from tests.simulation.announcer.node import Node, Plain, member
 from tests.simulation.announcer.schedule import BRIEF_S, OF_API, OF_LOSS, OF_SEGMENT, Fault, Kind, Schedule
 from tests.simulation.announcer.segment import SAMPLE_S, Segment
-
-T = TypeVar("T")
 
 VERDICT_S = (0.42, 0.62)
 """Four misses of the fast lane and the word that spreads."""
@@ -581,7 +576,7 @@ class Trial:
         )
         return fit and (lan.gateway.there or len(sound) > 1)
 
-    def _count(self, since_when: dict[T, float], key: T, *, holds: bool, since: float = -math.inf) -> None:
+    def _count[T](self, since_when: dict[T, float], key: T, *, holds: bool, since: float = -math.inf) -> None:
         if not holds:
             since_when.pop(key, None)
         else:

@@ -3,8 +3,6 @@
 The host is never without something to send: it looks at an entry whenever a datagram leaves, and that is its clock.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass
 from enum import Enum

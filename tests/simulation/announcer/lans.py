@@ -3,8 +3,6 @@
 Those from IPV6 on speak NDP, the others ARP. A schedule has segments of one family: a speaker has a responder for each.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from ipaddress import ip_interface, ip_network
 from types import MappingProxyType

@@ -1,7 +1,5 @@
 """A node of the simulated segment: a real responder core, and the speaker's own decisions and claims."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import cache, partial
 from typing import TYPE_CHECKING, cast

@@ -1,22 +1,18 @@
 """Random schedules: a cluster, the faults that befall it, and what changes at the API server meanwhile."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Literal, TypeAlias, get_args
+from typing import Literal, get_args
 
 from tests.simulation.announcer.lans import IPV6
 from tests.simulation.announcer.switch import BRIEF_AGEING_S, USUAL_AGEING_S
 
-_OfNode: TypeAlias = Literal[
-    "die", "leave", "stall", "hang", "cut", "ring-cut", "deaf", "deaf-restart", "replug"
-]
-_OfSegment: TypeAlias = Literal["gateway", "host", "outage"]
-_OfApi: TypeAlias = Literal["service", "endpoints", "move", "exclude", "maintenance"]
-_OfLoss: TypeAlias = Literal["burst", "burst-all"]
-Kind: TypeAlias = _OfNode | _OfSegment | _OfApi | _OfLoss | Literal["plain"]
+_OfNode = Literal["die", "leave", "stall", "hang", "cut", "ring-cut", "deaf", "deaf-restart", "replug"]
+_OfSegment = Literal["gateway", "host", "outage"]
+_OfApi = Literal["service", "endpoints", "move", "exclude", "maintenance"]
+_OfLoss = Literal["burst", "burst-all"]
+Kind = _OfNode | _OfSegment | _OfApi | _OfLoss | Literal["plain"]
 OF_NODES: tuple[Kind, ...] = get_args(_OfNode)
 """The kinds of faults of one node.
 

@@ -6,8 +6,6 @@ Ring and API server are models: each node learns after a delay of its own who li
 moment and may be lost, one by one or in bursts.
 """
 
-from __future__ import annotations
-
 import heapq
 import random
 from collections import defaultdict

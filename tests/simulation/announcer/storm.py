@@ -1,7 +1,5 @@
 """A storm of overlapping faults on the simulated segment, in which every speaker keeps a real journal."""
 
-from __future__ import annotations
-
 import random
 from functools import partial
 from types import SimpleNamespace

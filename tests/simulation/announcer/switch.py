@@ -1,7 +1,5 @@
 """A switch: which port each MAC is at, and what it answers by itself. Sans-IO."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from announcer.layer2.wire import arp

@@ -15,7 +15,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import pytest
 
@@ -23,8 +23,6 @@ from tests.seed import chosen_seed
 from tests.simulation.announcer.clients import BrokenPromiseError
 from tests.simulation.announcer.faults import Trial, shortest
 from tests.simulation.announcer.schedule import draw
-
-T = TypeVar("T")
 
 SCHEDULES: Final = int(os.environ.get("VIPRING_SCHEDULES", "30"))
 A_PIECE: Final = 20
@@ -48,7 +46,7 @@ class Played(NamedTuple):
     broken: int | None = None
 
 
-def worst(*found: Mapping[T, float]) -> Mapping[T, float]:
+def worst[T](*found: Mapping[T, float]) -> Mapping[T, float]:
     """The longest of each."""
     return {of: max(one.get(of, 0.0) for one in found) for of in {of for one in found for of in one}}
 

@@ -7,10 +7,9 @@ import random
 from collections.abc import Iterator
 from contextlib import contextmanager
 from ipaddress import IPv4Address, ip_network
-from typing import Final
+from typing import Final, override
 
 import pytest
-from typing_extensions import override
 
 from announcer.layer2.claims.states import State
 from announcer.layer2.messages import Pace

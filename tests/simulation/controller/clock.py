@@ -1,7 +1,5 @@
 """Virtual time for shells that talk to each other over loopback, all in one event loop."""
 
-from __future__ import annotations
-
 import asyncio
 import selectors
 import time

@@ -1,7 +1,5 @@
 """Whole controllers and their Services on the embedded API server, with a pool of one address for each Service."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable
 from pathlib import Path

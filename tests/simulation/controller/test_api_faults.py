@@ -4,8 +4,6 @@ Services come and go during the fault, and the pool has exactly one address for 
 without one.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import AsyncIterator
 from dataclasses import dataclass

@@ -105,7 +105,7 @@ async def connects(process, authority, *, cipher="DEFAULT", curve=""):
             tls_hostname="metrics.test",
             tls_standard_compatible=False,
         )
-    except (ssl.SSLError, anyio.BrokenResourceError, anyio.EndOfStream):
+    except ssl.SSLError, anyio.BrokenResourceError, anyio.EndOfStream:
         return False
     await stream.aclose()
     return True

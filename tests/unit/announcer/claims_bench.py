@@ -176,7 +176,7 @@ class TwoLinks(Bench):
     def probes(self, address: bytes = VIP) -> list[Sent]:
         return [sent for sent in self.sent if sent.frame.target_ip == address]
 
-    def enter(self, state: State, addresses: tuple[bytes, ...] = (VIP,)) -> "TwoLinks":
+    def enter(self, state: State, addresses: tuple[bytes, ...] = (VIP,)) -> TwoLinks:
         """Bring new claims into a state. n2 is the holder or the successor."""
         for address in addresses if state is not State.IDLE else ():
             self.book.want(address, self.now, known=False)

@@ -1,7 +1,5 @@
 """An address and MAC are reported once in ten minutes, however many there are, as in Events about foreign answers."""
 
-from __future__ import annotations
-
 from announcer.layer2.ratelimit import RateLimiter
 from speaker.layer2.conflicts import FOREIGN_AGAIN_S as AGAIN_S
 from speaker.layer2.conflicts import MAX_FOREIGN_REPORTED as MAX_TOLD

@@ -1,7 +1,5 @@
 """What scenarios do and look at beside the figures of every run, on a stage of cardboard."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import random

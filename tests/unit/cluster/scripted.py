@@ -1,7 +1,5 @@
 """A small real HTTP server on loopback whose every answer a test writes."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Awaitable, Callable
 from types import TracebackType

@@ -1,7 +1,5 @@
 """Objects and watch lines as an API server sends them, and the seed of randomised tests."""
 
-from __future__ import annotations
-
 import random
 
 import msgspec

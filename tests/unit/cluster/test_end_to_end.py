@@ -1,7 +1,5 @@
 """cluster/ against the lab's embedded API server: the whole way over TLS, with tokens, restarts and faults."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Controller processes on the embedded API server, and how a test waits for them."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Short ways to say a service, a pool and a configuration."""
 
-from __future__ import annotations
-
 import dataclasses
 from ipaddress import ip_network
 from typing import Any

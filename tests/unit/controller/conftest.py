@@ -1,7 +1,5 @@
 """The event loop that the processes run on, and an embedded API server that allows everything."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

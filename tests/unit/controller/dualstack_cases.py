@@ -1,7 +1,5 @@
 """What each family policy gets from pools of one family and of both."""
 
-from __future__ import annotations
-
 from tests.unit.controller.builders import config_map
 
 FOUR = "198.18.1.0/31"

@@ -1,7 +1,5 @@
 """A reconciler with pools from metallb.io resources, and the pools that several tests give it."""
 
-from __future__ import annotations
-
 from controller.reconcile import Reconciler
 from tests.unit.controller.builders import patched, pool, service, team
 

@@ -3,8 +3,6 @@
 A test file chooses it with `bench = roles.bench`.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Runs a reconciler until it has nothing left to write."""
 
-from __future__ import annotations
-
 import msgspec
 
 from cluster.objects import ConfigMap, LoadBalancerStatus, Service, ServiceStatus

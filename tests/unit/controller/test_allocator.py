@@ -1,14 +1,11 @@
 """MetalLB's allocation rules and the texts of its errors."""
 
-from __future__ import annotations
-
 import pickle
 import random
 from ipaddress import ip_address, ip_network
-from typing import Any
+from typing import Any, override
 
 import pytest
-from typing_extensions import override
 
 from controller.allocator import Allocator, Terms
 from controller.errors import AllocationError, IncompatiblePoolsError

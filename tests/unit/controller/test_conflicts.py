@@ -1,7 +1,5 @@
 """A second controller that writes the same statuses, on a clock that the test moves."""
 
-from __future__ import annotations
-
 from itertools import pairwise
 
 import pytest

@@ -1,7 +1,5 @@
 """Dual-stack Services through a restart of the controller, on an embedded API server with two service networks."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The controller process against the embedded API server, over real HTTP on loopback."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What Events and /status tell users of refused configurations and other controllers, on the embedded API server."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Pools that arrive late, and statuses that another controller overwrites, on a clock that the test moves."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 import pytest

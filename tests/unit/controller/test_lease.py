@@ -1,7 +1,5 @@
 """Candidates for one Lease, in virtual time."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """An edit that takes an address from a Service is loud, and its Event leads back to the address."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

@@ -1,7 +1,5 @@
 """Order of work, restarts, releases and configurations, as the reconciler decides them."""
 
-from __future__ import annotations
-
 import random
 from ipaddress import ip_address
 

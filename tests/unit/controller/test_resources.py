@@ -1,7 +1,5 @@
 """The rules of allocation where metallb.io resources are in force, one row each."""
 
-from __future__ import annotations
-
 import pytest
 from prometheus_client import generate_latest
 

@@ -1,7 +1,5 @@
 """One service after another through MetalLB's steps."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Controllers under the manifest's roles on the embedded API server: the Lease, resources, and missing rights."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 import anyio

@@ -1,7 +1,5 @@
 """Retries on a clock that the test moves."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Who may announce, under both orders, and the reason for everybody else."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address, ip_network
 
 import pytest

@@ -1,7 +1,5 @@
 """The order of candidates as MetalLB computes it: same key, same winner."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 import pytest

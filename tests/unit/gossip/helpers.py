@@ -2,7 +2,6 @@
 
 import random
 from collections.abc import Iterable, Sequence
-from typing import TypeVar
 
 from gossip.config import SwimConfig
 from gossip.node import SwimNode
@@ -16,8 +15,6 @@ START = 5000.0
 VSN = bytes((1, 5, 2, 0, 0, 0))
 PORT = 7946
 SOURCE = Endpoint("198.18.0.99", 40_000)
-
-T = TypeVar("T")
 
 
 def entropy(size: int) -> bytes:
@@ -103,7 +100,7 @@ class Bench:
         self.now = end
         return outputs
 
-    def wait_until_sent(self, kind: type[T], within: float = 5.0) -> tuple[Endpoint, T]:
+    def wait_until_sent[T](self, kind: type[T], within: float = 5.0) -> tuple[Endpoint, T]:
         """Let time pass until the node sends such a message; where to, and the message."""
         end = self.now + within
         while (deadline := self.node.next_deadline()) is not None and deadline <= end:
@@ -133,7 +130,7 @@ class Bench:
         ]
 
 
-def of(kind: type[T], outputs: Sequence[Output]) -> list[T]:
+def of[T](kind: type[T], outputs: Sequence[Output]) -> list[T]:
     """The outputs of one kind."""
     return [output for output in outputs if isinstance(output, kind)]
 

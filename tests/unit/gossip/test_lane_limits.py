@@ -3,9 +3,9 @@
 import random
 from collections import Counter
 from itertools import pairwise
+from typing import override
 
 import pytest
-from typing_extensions import override
 
 from gossip.config import SwimConfig
 from gossip.context import Context

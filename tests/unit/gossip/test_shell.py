@@ -5,7 +5,6 @@ import socket
 import struct
 from collections.abc import Callable
 from dataclasses import replace
-from typing import TypeVar
 
 import anyio
 import pytest
@@ -26,15 +25,12 @@ from tests.unit.gossip.loopback import FAST, KEY, PATIENCE_S, knows, ring
 pytestmark = pytest.mark.anyio
 
 
-T = TypeVar("T")
-
-
 @pytest.fixture
 def anyio_backend() -> str:
     return "asyncio"
 
 
-async def receive_event(of: Ring, kind: type[T], wanted: Callable[[T], bool] = lambda _: True) -> T:
+async def receive_event[T](of: Ring, kind: type[T], wanted: Callable[[T], bool] = lambda _: True) -> T:
     """The next event of a kind; fails when the patience is over."""
     with anyio.fail_after(PATIENCE_S):
         async for happened in of.events:

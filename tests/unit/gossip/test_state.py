@@ -88,7 +88,7 @@ def test_verdicts_about_strangers_are_ignored() -> None:
 
 
 @pytest.mark.parametrize("kind", [Suspect, Dead])
-def test_an_accusation_is_refuted_above_its_own_number(kind: type[Suspect] | type[Dead]) -> None:
+def test_an_accusation_is_refuted_above_its_own_number(kind: type[Suspect | Dead]) -> None:
     bench = Bench(members=["b"])
     (refuted,) = of(Refuted, bench.hear(kind(7, "me", "b")))
     assert refuted == Refuted(8, "b", earlier_life=True)

@@ -1,7 +1,5 @@
 """Kubernetes objects and ring views in one line each."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, ip_network
 from typing import Any
 

@@ -1,7 +1,5 @@
 """What a speaker says of an address when its responder reports: status, log lines and Kubernetes Events."""
 
-from __future__ import annotations
-
 import json
 from typing import Any, cast
 

@@ -1,7 +1,5 @@
 """Announced means: the responder said so."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address
 
 from speaker.announcements import Announcements, ServiceAnnounced, ServiceWithdrawn

@@ -1,7 +1,5 @@
 """What one speaker tells for all, and when."""
 
-from __future__ import annotations
-
 from speaker.debounce import AGAIN_S, MAX_PER_TICK, SETTLED_S, Debouncer
 
 

@@ -1,7 +1,5 @@
 """When the annotation of a drill ends a speaker."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

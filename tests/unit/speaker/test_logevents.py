@@ -1,7 +1,5 @@
 """The log lines of the ring's events."""
 
-from __future__ import annotations
-
 import pytest
 
 from gossip.errors import RejectReason

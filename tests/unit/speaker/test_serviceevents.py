@@ -1,7 +1,5 @@
 """Events that one speaker writes for all."""
 
-from __future__ import annotations
-
 from ipaddress import ip_network
 from types import SimpleNamespace
 from typing import cast

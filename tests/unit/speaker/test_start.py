@@ -1,7 +1,5 @@
 """What a speaker says of its ring when it starts, with a responder that does nothing and no API server."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 from collections.abc import Iterator, MutableMapping

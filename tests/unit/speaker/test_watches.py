@@ -1,7 +1,5 @@
 """Which configurations are taken, refused, and taken after all."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Iterable
 from unittest.mock import Mock

@@ -3,8 +3,6 @@
 Some of them answer, some refuse, some hang and some cut the connection.
 """
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Callable, Iterator, Mapping
@@ -12,10 +10,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
-from typing import Literal
+from typing import Literal, override
 from urllib.parse import parse_qs, parse_qsl, urlsplit
-
-from typing_extensions import override
 
 from tests.unit.vipring.query.answers import in_view
 

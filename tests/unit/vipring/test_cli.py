@@ -1,7 +1,5 @@
 """The commands of people, against a recorded /status served on loopback."""
 
-from __future__ import annotations
-
 import json
 import threading
 from collections.abc import Iterator
@@ -9,11 +7,11 @@ from contextlib import contextmanager
 from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
+from typing import override
 from urllib.parse import parse_qsl, urlsplit
 
 import pytest
 from typer.testing import CliRunner
-from typing_extensions import override
 
 from tests.unit.vipring.query.answers import in_view
 from vipring import __version__, tables

@@ -3,8 +3,6 @@
 The tests go from the responder's messages to the printed line.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 from typing import Any, NamedTuple

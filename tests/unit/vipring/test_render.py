@@ -1,7 +1,5 @@
 """Tables of large clusters: nothing that they have to say is lost, however narrow the terminal is."""
 
-from __future__ import annotations
-
 import io
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Reports speakers and controllers that cannot read from the API server, with a remedy for each kind of error. Pure."""
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterator, Sequence
 from datetime import datetime

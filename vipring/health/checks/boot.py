@@ -1,7 +1,5 @@
 """Reports nodes that wait for networking after a boot, have lost kube-proxy's rules, or keep rebooting. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from itertools import product

@@ -8,8 +8,6 @@ are compared.
 A finding's cause states only observations. Its remedy has the likely explanations, which suspects.py ranks.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple

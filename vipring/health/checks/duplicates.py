@@ -1,7 +1,5 @@
 """Findings on addresses that two Services have, or that a Service uses although vipring did not assign them. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Checks of how vipring is installed, and of what runs beside it. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

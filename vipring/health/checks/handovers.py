@@ -1,7 +1,5 @@
 """Reports stuck handovers, in which an address's next owner is reachable but does not take it over. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """What the heartbeats show about the network between the nodes: packet loss, delay, and blocked pings. Pure."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final

@@ -1,7 +1,5 @@
 """Addresses whose status says `ipMode: Proxy`. kube-proxy has no rules for those (KEP-1860). Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from cluster.text import few

@@ -1,7 +1,5 @@
 """Reports Services that exceed one of vipring's size limits. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 from cluster.limits import past

@@ -1,7 +1,5 @@
 """Checks for addresses that an edit has taken from Services, or is about to take. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 
 from cluster.text import few

@@ -1,7 +1,5 @@
 """Describes planned work on nodes: what a node in maintenance still carries, and which faults are expected. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from enum import Enum, auto
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Reports speakers that still use their Node's former IP address, or whose address another node has. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 
 from cluster.text import shown

@@ -3,8 +3,6 @@
 The election ignores subnets, as MetalLB's does, so that both pick the same owner in a mixed ring.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Reports a rotation of the ring's secret that is under way. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -4,8 +4,6 @@ Each names the cause, what to change, and the command that confirms it if the ev
 on one screen together.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from typing import Final, NamedTuple

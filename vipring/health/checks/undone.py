@@ -1,7 +1,5 @@
 """Reports the objects in which another program keeps undoing vipring's writes. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The finding for a rolling update of the speakers that cannot go on. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Reads how the control-plane nodes reach the API servers, and which addresses the servers' certificate has."""
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Collection, Iterable, Mapping
@@ -111,7 +109,7 @@ async def _resolve(name: str) -> tuple[str, ...]:
     try:
         with anyio.fail_after(RESOLVE_S):
             answers = await anyio.getaddrinfo(name, None, type=socket.SOCK_STREAM)
-    except (OSError, ValueError):  # A timeout is an OSError, and a malformed name gives a ValueError.
+    except OSError, ValueError:  # A timeout is an OSError, and a malformed name gives a ValueError.
         return ()
     return tuple(sorted({address for *_, (address, _) in answers}))
 

@@ -5,8 +5,6 @@ persists through this sequence: read the API server, pause, read the controller,
 controller has then had the whole pause to catch up with an unchanged Service.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Extracts the data for doctor's checks from Kubernetes objects and the timeline. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from typing import Final
@@ -69,7 +67,7 @@ def configured_proxy(source: str, files: Iterable[str]) -> KubeProxy | None:
                 read = msgspec.convert(tree, _ProxyConfiguration)
                 strict = bool(read.ipvs and read.ipvs.strict_arp)
                 return KubeProxy(source=source, ipvs=read.mode.lower() == "ipvs", strict_arp=strict)
-        except (yaml.YAMLError, msgspec.ValidationError):
+        except yaml.YAMLError, msgspec.ValidationError:
             continue
     return None
 

@@ -1,7 +1,5 @@
 """Reads from Events why Kubernetes does not create or start the speakers' Pods. A healthy cluster is not asked."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from cluster.api.client import ApiClient

@@ -1,7 +1,5 @@
 """Reads the Kubernetes objects for doctor's slower checks. It sends only GET requests."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from functools import partial
 from typing import Final

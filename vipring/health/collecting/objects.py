@@ -3,8 +3,6 @@
 Annotations, arguments and environment variables are omitted, because they can contain secrets.
 """
 
-from __future__ import annotations
-
 import hashlib
 import math
 from collections.abc import Collection, Iterable, Sequence

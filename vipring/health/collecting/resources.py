@@ -1,7 +1,5 @@
 """Reads the metallb.io resources of all namespaces and the ConfigMap, and keeps those that look like a mistake."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 

@@ -1,7 +1,5 @@
 """Reads the Pods and NetworkPolicies behind the Services whose test connections failed. It sends only GET requests."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from typing import Final

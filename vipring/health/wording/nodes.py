@@ -1,7 +1,5 @@
 """The remedies for nodes that are down, and for speakers that are not ready. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

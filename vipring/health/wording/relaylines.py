@@ -1,7 +1,5 @@
 """The messages about the relay and spreading that `vipring explain` and the web page show. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterator, Mapping, Sequence
 from itertools import product
 from typing import Final

@@ -1,7 +1,5 @@
 """Finds the nodes' subnets, and words the warning about BGP-only addresses inside them. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from contextlib import suppress
 from ipaddress import ip_network

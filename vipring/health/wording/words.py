@@ -1,7 +1,5 @@
 """Phrases and forms that several findings share. Pure."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

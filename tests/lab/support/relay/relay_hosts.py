@@ -173,7 +173,7 @@ class Node(Host):
         with self.entered():
             self.eth0 = socket.if_nametoindex("eth0")
 
-    def proxy(self, *backends: "Node") -> None:
+    def proxy(self, *backends: Node) -> None:
         """Have the stand-in for kube-proxy send port 80 to these nodes' Pods in turn, starting with the first."""
         text = ""
         for version, ip in IP.items():
@@ -230,7 +230,7 @@ class Node(Host):
         self.child.send(*entries, Commit(serial, replace))
         return self.take_event(Applied, serial=serial)
 
-    def state(self, successor: "Node | None", *, large: bool = False) -> list:
+    def state(self, successor: Node | None, *, large: bool = False) -> list:
         entries = []
         for version in VERSIONS:
             vip = packed(VIP[version])
@@ -250,7 +250,7 @@ class Node(Host):
 
     def probe(
         self,
-        other: "Node",
+        other: Node,
         version: int,
         kind: Kind = Kind.PROOF,
         port: int = 0,

@@ -1,17 +1,11 @@
 """Short ways to objects for the tests of the lab."""
 
-from __future__ import annotations
-
-from typing import TypeVar
-
 import msgspec
 
 from chaos.lab.objects.nodes import Node
 from chaos.lab.objects.pods import Pod
 from chaos.lab.objects.services import EndpointSlice, Service
 from chaos.lab.objects.workloads import DaemonSet, Deployment
-
-W = TypeVar("W", DaemonSet, Deployment)
 
 READY = {"conditions": [{"type": "Ready", "status": "True"}]}
 
@@ -95,7 +89,7 @@ def deployment(image: str = "i:1", **spec: object) -> Deployment:
     return _workload(Deployment, image, spec)
 
 
-def _workload(kind: type[W], image: str, spec: dict[str, object]) -> W:
+def _workload[W: (DaemonSet, Deployment)](kind: type[W], image: str, spec: dict[str, object]) -> W:
     template = {"metadata": {"labels": {"app": "w"}}, "spec": {"containers": [{"name": "c", "image": image}]}}
     data = {
         "metadata": {"name": "w", "namespace": "default", "uid": "uid-w"},

@@ -1,7 +1,5 @@
 """The lab's processes write messages to standard output, and nothing else may."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 

@@ -1,7 +1,5 @@
 """The conntrack messages: what is read, what is taken for stale, and that no bytes break it."""
 
-from __future__ import annotations
-
 import socket
 import struct
 from ipaddress import ip_address

@@ -1,7 +1,5 @@
 """Processes of a container: who its main process started, and that they can be kept from running."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

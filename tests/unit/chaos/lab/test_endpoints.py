@@ -1,7 +1,5 @@
 """Endpoints, EndpointSlices and the rules that come from them."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -1,7 +1,5 @@
 """Pure parts of node agents: status, back-off, probes, addresses, lifecycle, plan."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Address, IPv4Network
 from pathlib import Path
 from typing import Any

@@ -1,7 +1,5 @@
 """What containers run with."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import msgspec

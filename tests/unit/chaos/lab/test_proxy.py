@@ -1,7 +1,5 @@
 """What a switch that suppresses ARP and NDP, and a host that answers everything, make of a frame."""
 
-from __future__ import annotations
-
 import ipaddress
 
 import pytest

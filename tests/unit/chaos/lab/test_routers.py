@@ -1,7 +1,5 @@
 """What routers are told, and what is read from their answers (as FRR 8.4.4, BIRD 2.0.12 and GoBGP 3.10 give them)."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

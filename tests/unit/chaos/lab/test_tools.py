@@ -1,7 +1,5 @@
 """Programs that the lab runs: what they print, and which exit statuses are failures."""
 
-from __future__ import annotations
-
 import sys
 
 import pytest

@@ -1,7 +1,5 @@
 """What DaemonSets and Deployments want, and where Pods go."""
 
-from __future__ import annotations
-
 import pytest
 
 from chaos.lab.controllers import scheduling, workloads

@@ -1,7 +1,5 @@
 """Which Events are posted, and which are cut."""
 
-from __future__ import annotations
-
 import random
 
 from cluster.api.aggregation import (

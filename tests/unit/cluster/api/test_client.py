@@ -1,7 +1,5 @@
 """The client against a real HTTP server on loopback."""
 
-from __future__ import annotations
-
 import errno
 import gzip
 import re

@@ -1,7 +1,5 @@
 """Service accounts, kubeconfigs and tokens; TLS against a real server."""
 
-from __future__ import annotations
-
 import base64
 import ssl
 from datetime import UTC, datetime, timedelta

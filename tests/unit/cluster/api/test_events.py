@@ -1,7 +1,5 @@
 """Posting Events to a real HTTP server on loopback."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

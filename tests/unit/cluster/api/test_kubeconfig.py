@@ -1,7 +1,5 @@
 """kubeconfigs in ordinary but unusual dress, read as client-go reads them."""
 
-from __future__ import annotations
-
 import base64
 from pathlib import Path
 

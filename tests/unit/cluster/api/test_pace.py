@@ -1,7 +1,5 @@
 """A client of a server that refuses what is too much, in virtual time."""
 
-from __future__ import annotations
-
 import heapq
 
 import pytest

@@ -1,7 +1,5 @@
 """Which proxy the environment names: the cases of Go's httpproxy."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.api.proxies import proxy_of_environment

@@ -1,7 +1,5 @@
 """The reflector against a real HTTP server on loopback that behaves as written here."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Ways to a server: through a proxy, and with CAs among which OpenSSL picks the wrong one."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -29,7 +27,7 @@ async def proxy(passed: list[str]) -> AsyncIterator[str]:
         try:
             async for data in source:
                 await sink.send(data)
-        except (anyio.BrokenResourceError, anyio.ClosedResourceError):
+        except anyio.BrokenResourceError, anyio.ClosedResourceError:
             pass
         await sink.aclose()
 

@@ -1,7 +1,5 @@
 """The list-and-watch machine, driven through what API servers do, well and badly."""
 
-from __future__ import annotations
-
 import random
 
 import pytest

@@ -1,7 +1,5 @@
 """Random faults between random changes: the store ends equal to the server's, and no difference is told twice."""
 
-from __future__ import annotations
-
 import random
 
 from cluster.api.watch import Deleted, ListWatch, OpenWatch, RequestPage, Upserted

@@ -1,7 +1,5 @@
 """What accepted configurations mean."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 

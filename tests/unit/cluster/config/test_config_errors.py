@@ -1,7 +1,5 @@
 """Every refused configuration says where, in MetalLB's words where it has them, and what is allowed."""
 
-from __future__ import annotations
-
 import time
 
 import pytest

@@ -1,7 +1,5 @@
 """An invalid BGP object affects as little as possible, and conflicts count where a Node has them."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.config.reading import applicable

@@ -1,7 +1,5 @@
 """Of which families a Service is to have an address, as controller and speakers read it from the same fields."""
 
-from __future__ import annotations
-
 import pytest
 
 from cluster.services.families import missing_version, needs_both, versions_of

@@ -1,7 +1,5 @@
 """Writing a Service's addresses: nothing else in the object changes."""
 
-from __future__ import annotations
-
 import msgspec
 import pytest
 

@@ -1,7 +1,5 @@
 """A Decider of three nodes, with or without a Service."""
 
-from __future__ import annotations
-
 from election.order import Order
 from speaker.decide.changes import Decisions
 from speaker.decide.decider import Decider

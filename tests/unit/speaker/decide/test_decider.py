@@ -1,7 +1,5 @@
 """What this node is to announce, and who owns what."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import IPv6Address, ip_address, ip_network
 

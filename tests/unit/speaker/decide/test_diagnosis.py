@@ -1,7 +1,5 @@
 """What is said of a Service that has an owner all the same."""
 
-from __future__ import annotations
-
 from ipaddress import ip_network
 
 from cluster.config.model import Config, Layer2Advertisement, Pool

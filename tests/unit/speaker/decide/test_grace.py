@@ -1,7 +1,5 @@
 """What a speaker announces while resources arrive one by one, on a clock that the test moves."""
 
-from __future__ import annotations
-
 import dataclasses
 import random
 from types import SimpleNamespace

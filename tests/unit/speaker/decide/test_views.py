@@ -1,7 +1,5 @@
 """Kubernetes objects as the election sees them."""
 
-from __future__ import annotations
-
 from ipaddress import ip_address
 
 import msgspec

@@ -1,7 +1,5 @@
 """When an endpoint that has just become ready counts under policy Local."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from ipaddress import ip_address
 

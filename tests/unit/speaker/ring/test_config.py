@@ -1,7 +1,5 @@
 """MetalLB's file of ring settings."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

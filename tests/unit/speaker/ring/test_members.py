@@ -1,7 +1,5 @@
 """Who may own addresses, whom to join, and how often to complain."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network, IPv6Network
 
 import pytest

@@ -1,7 +1,5 @@
 """Which speakers cannot be talked to, and how that is told."""
 
-from __future__ import annotations
-
 from speaker.logevents import NAMED, unreachable_line
 from speaker.ring.unreachable import AGAIN_S, SILENT_S, SURE_S, Reachability
 

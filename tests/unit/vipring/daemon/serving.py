@@ -1,7 +1,5 @@
 """A resident process's pages, served over real HTTP on loopback."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 

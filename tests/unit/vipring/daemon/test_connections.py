@@ -1,7 +1,5 @@
 """Which connection to a resident process is ended, and who may read what."""
 
-from __future__ import annotations
-
 from ipaddress import ip_network
 
 import pytest

@@ -1,7 +1,5 @@
 """How the resident processes start, refuse to start, and end: as processes."""
 
-from __future__ import annotations
-
 import os
 import socket
 import subprocess

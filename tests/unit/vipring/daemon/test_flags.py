@@ -1,7 +1,5 @@
 """Flags and environment: values, defaults, and one clear line for each mistake."""
 
-from __future__ import annotations
-
 import re
 from ipaddress import ip_network
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The form of log lines."""
 
-from __future__ import annotations
-
 import io
 import json
 import logging

@@ -1,7 +1,5 @@
 """The client of a drill, against ports on loopback."""
 
-from __future__ import annotations
-
 import socket
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """`vipring drill` where it may not begin: it says why, and touches nothing."""
 
-from __future__ import annotations
-
 import json
 import signal
 import subprocess

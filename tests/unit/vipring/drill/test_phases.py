@@ -1,7 +1,5 @@
 """Who took over and when, from log lines."""
 
-from __future__ import annotations
-
 import pytest
 
 from vipring.drill.phases import Takeover, death, entries, takeover

@@ -1,7 +1,5 @@
 """The longest time without an answer, from the times at which a client was answered."""
 
-from __future__ import annotations
-
 import pytest
 
 from vipring.drill.replies import Answers, Gap

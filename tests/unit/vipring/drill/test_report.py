@@ -1,7 +1,5 @@
 """What people read of a drill."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

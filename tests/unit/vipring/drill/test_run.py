@@ -1,7 +1,5 @@
 """What a drill makes of the pod whose speaker it has ended."""
 
-from __future__ import annotations
-
 import msgspec
 
 from vipring.drill.run import has_ended

@@ -1,7 +1,5 @@
 """What a drill would do, and where it is refused."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

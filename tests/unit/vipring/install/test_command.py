@@ -1,7 +1,5 @@
 """What `vipring manifests` prints and refuses. tests/kube/test_manifests.py applies it."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -1,7 +1,5 @@
 """The text of files for `vipring plan`, and the plan that comes of it."""
 
-from __future__ import annotations
-
 from election.order import Order
 from vipring.plan.objectfiles import load
 from vipring.plan.planner import PlanResult, plan

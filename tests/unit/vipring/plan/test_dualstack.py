@@ -1,7 +1,5 @@
 """`vipring plan` for dual-stack Services: manifests alone, and changes to a running cluster."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

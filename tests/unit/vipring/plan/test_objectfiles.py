@@ -1,7 +1,5 @@
 """Files of Kubernetes objects, as the API server would hand them out."""
 
-from __future__ import annotations
-
 import pytest
 
 from vipring.plan.objectfiles import Objects, load, text_of

@@ -1,7 +1,5 @@
 """What speakers answer to the queries: statuses with BGP sessions, and log lines about members."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Why the controller has given a Service no address: what `explain` says, and does, in each case."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Where the commands get a status from, when some of those that could tell are dead, hang, or refuse."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from pathlib import Path

@@ -3,8 +3,6 @@
 tests/kube/test_manifests.py has the user with few rights.
 """
 
-from __future__ import annotations
-
 import json
 import re
 

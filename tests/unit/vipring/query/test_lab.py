@@ -3,8 +3,6 @@
 tests/lab/test_lab_traffic.py has a real lab.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import shlex

@@ -1,7 +1,5 @@
 """Who was alive when, rebuilt from log lines."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """`vipring simulate`: figures, pictures, counterexamples and wrong input."""
 
-from __future__ import annotations
-
 import json
 import xml.etree.ElementTree as ET
 from pathlib import Path

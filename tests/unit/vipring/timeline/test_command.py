@@ -1,7 +1,5 @@
 """`vipring timeline` on a bundle, and its collector on journals that are served on loopback."""
 
-from __future__ import annotations
-
 import gzip
 import json
 import time

@@ -1,7 +1,5 @@
 """What the timeline makes of one journal, when those of all other speakers are lost. The cases are from storms."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

@@ -1,7 +1,5 @@
 """What the page is told of one address or node, and of deleted Services."""
 
-from __future__ import annotations
-
 import pytest
 from msgspec.structs import replace
 

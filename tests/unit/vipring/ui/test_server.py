@@ -1,7 +1,5 @@
 """Who may ask the page's server, and what a tab is told."""
 
-from __future__ import annotations
-
 import socket
 
 import anyio

@@ -1,7 +1,5 @@
 """Finds the Pods behind Services, and applies the reporter's rules to see whether it would mark each. Pure."""
 
-from __future__ import annotations
-
 from itertools import islice
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The Kubernetes objects from which the topology is derived."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from typing import Final
 

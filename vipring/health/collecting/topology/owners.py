@@ -1,7 +1,5 @@
 """Describes the workload of a Pod, and finds the tool that would undo a change of it. Pure."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

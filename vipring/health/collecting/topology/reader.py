@@ -1,10 +1,8 @@
 """Lists the objects of the topology. It sends only GET requests, and reads no Secret."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -34,8 +32,6 @@ from vipring.kube.objects import Ref, Tree
 from vipring.kube.pods import RunningPod
 from vipring.kube.scheduling import PlacedNode
 
-A = TypeVar("A")
-B = TypeVar("B")
 _PAGE: Final = 1000
 _AUTOSCALERS: Final = "/apis/autoscaling/v1/horizontalpodautoscalers"
 _GATEWAY_API: Final = "gateway.networking.k8s.io"
@@ -56,7 +52,7 @@ async def _paths(client: ApiClient, group: str, kind: str) -> list[str]:
     return [f"/apis/{group}/{version}/{kind.lower()}" for version in await served_versions(client, group)]
 
 
-async def _read_custom(
+async def _read_custom[A](
     client: ApiClient, into: list[A], groups: Sequence[str], kind: str, model: type[A]
 ) -> None:
     """List a custom kind in each of `groups`.
@@ -98,12 +94,12 @@ async def read_topology(client: ApiClient, speakers: Sequence[RunningPod]) -> To
     """Read the topology of the installation with these speakers. Errors go into its `unread`, and are not raised."""
     found = Listed(speakers=list(speakers))
 
-    async def read_plain(into: list[A], path: str, model: type[A]) -> None:
+    async def read_plain[A](into: list[A], path: str, model: type[A]) -> None:
         answer = await if_there(client.list(path, model, limit=_PAGE))
         if answer:
             into += answer[0]
 
-    async def read_twice(into: list[tuple[A, B]], kind: str, ours: type[A], reporters: type[B]) -> None:
+    async def read_twice[A, B](into: list[tuple[A, B]], kind: str, ours: type[A], reporters: type[B]) -> None:
         def read(raw: msgspec.Raw) -> tuple[A, B]:
             return msgspec.json.decode(raw, type=ours), msgspec.json.decode(raw, type=reporters)
 

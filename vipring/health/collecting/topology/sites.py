@@ -1,7 +1,5 @@
 """Finds the sites of Ingresses, HTTPRoutes and IngressRoutes, and the LoadBalancers before them. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterator, Mapping
 from typing import Final

@@ -1,7 +1,5 @@
 """Reduces the listed objects to a `Topology`, and finds the settings that concern the whole cluster. Pure."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from cluster.flags import is_on

@@ -1,7 +1,5 @@
 """A store with a clock and uids that tests know."""
 
-from __future__ import annotations
-
 import itertools
 import random
 from typing import Any

@@ -1,7 +1,5 @@
 """Whatever comes in is answered or refused: bodies, selectors, patches, objects of any shape."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from typing import Any
 

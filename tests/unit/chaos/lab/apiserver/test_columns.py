@@ -1,7 +1,5 @@
 """What `kubectl get` prints."""
 
-from __future__ import annotations
-
 import pytest
 
 from chaos.lab.apiserver.columns import COLUMNS, human_duration

@@ -1,7 +1,5 @@
 """Namespaces, owners, pods on nodes, services, custom kinds."""
 
-from __future__ import annotations
-
 from ipaddress import IPv4Network, IPv6Network
 
 import pytest

@@ -1,7 +1,5 @@
 """What Roles allow service accounts."""
 
-from __future__ import annotations
-
 import pytest
 
 from chaos.lab.apiserver.errors import StatusError

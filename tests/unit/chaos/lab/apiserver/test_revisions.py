@@ -1,7 +1,5 @@
 """One counter, a bounded history, and the past that can be found again."""
 
-from __future__ import annotations
-
 import random
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The server in this process: tokens, counters, and everything that can be made to go wrong."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import ssl

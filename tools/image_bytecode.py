@@ -1,0 +1,49 @@
+"""Compiles the image's modules without the docstrings and annotations that nothing reads.
+
+They would take about 8 MB in each process. It needs only the standard library.
+"""
+
+import ast
+import marshal
+import re
+from importlib.util import MAGIC_NUMBER, source_hash
+from typing import Final
+
+_INSPECTED: Final = re.compile(
+    r"/venv/.*/site-packages/(vipring/(?!daemon/)|cluster/config/resources/|typer/|pydantic)"
+)
+"""The modules that stay whole. The commands' options and help, and the CRDs' descriptions, are read from them."""
+_UNCHECKED_HASH: Final = (1).to_bytes(4, "little")
+"""The flags of a .pyc file that has a hash in place of its source's time (PEP 552), so that builds are alike."""
+
+
+def compiled(name: str, source: bytes) -> bytes:
+    """The content of a module's .pyc file. `name` is the module's path in the image."""
+    tree = ast.parse(source, name)
+    if not _INSPECTED.match(name):
+        for node in ast.walk(tree):
+            _drop_docstring(node)
+            _drop_annotations(node)
+    code = compile(tree, name, "exec", dont_inherit=True, optimize=0)
+    return MAGIC_NUMBER + _UNCHECKED_HASH + source_hash(source) + marshal.dumps(code)
+
+
+def _drop_docstring(node: ast.AST) -> None:
+    if not isinstance(node, ast.Module | ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
+        return
+    if ast.get_docstring(node) is None:
+        return
+    if isinstance(node, ast.Module):
+        # No statement may precede an import from __future__.
+        del node.body[0]
+    else:
+        node.body[0] = ast.copy_location(ast.Pass(), node.body[0])
+
+
+def _drop_annotations(node: ast.AST) -> None:
+    """A decorator may read a function's annotations, and dataclasses need those of a class. So these stay."""
+    if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and not node.decorator_list:
+        node.returns = None
+        for argument in ast.walk(node.args):
+            if isinstance(argument, ast.arg):
+                argument.annotation = None
