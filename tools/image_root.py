@@ -272,7 +272,7 @@ def write(sources: Sources, chosen: Collection[str], root: Path) -> None:
     for name, text in _WRITTEN.items():
         (root / name).write_text(text, encoding="utf-8")
     for name, mode in _EMPTY.items():
-        (root / name).mkdir()
+        (root / name).mkdir(exist_ok=True)
         (root / name).chmod(mode)
     (root / "var/run").symlink_to("/run")
 

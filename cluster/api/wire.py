@@ -3,7 +3,6 @@
 Error messages quote only a limited amount of the input.
 """
 
-import re
 from collections.abc import Callable, Iterator
 from typing import Protocol
 
@@ -47,11 +46,6 @@ With much more, a speaker would miss its heartbeats.
 """
 _MAX_TEXT = 500
 _UNDECODABLE = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
-_MANAGED_FIELDS = re.compile(rb'"managedFields":\s*\[(?:[^\]"]++|"(?:[^"\\]++|\\.)*+")*+\]')
-"""Matches `managedFields`, the only part of a built-in object that can exceed Python's recursion limit.
-
-The pattern relies on the field containing no nested array.
-"""
 
 
 class Skipped(msgspec.Struct, frozen=True):
@@ -112,34 +106,15 @@ def decoded[T](data: bytes | msgspec.Raw, model: type[T], what: str) -> T:
 def decoded_by[T](decoder: msgspec.json.Decoder[T], data: bytes | msgspec.Raw, what: str) -> T:
     """Decode JSON with an existing decoder, which halves the time for small values. Raises BadResponseError."""
     try:
-        return _at_any_depth(decoder.decode, data)
+        return decoder.decode(data)
     except _UNDECODABLE as error:
         raise BadResponseError(f"{what}: {one_line(str(error))}") from error
-
-
-def _at_any_depth[T](decode: Callable[[msgspec.Raw], T], data: bytes | msgspec.Raw) -> T:
-    try:
-        return decode(msgspec.Raw(data))
-    except RecursionError:
-        return decode(msgspec.Raw(b"".join(_without_managed_fields(bytes(data)))))
-
-
-def _without_managed_fields(data: bytes) -> Iterator[bytes]:
-    """Yield the JSON with every `managedFields` list emptied, in one piece for each object.
-
-    If such an object is written back, the API server keeps its stored managedFields.
-    """
-    start = 0
-    for found in _MANAGED_FIELDS.finditer(data):
-        yield data[start : found.start()] + b'"managedFields":[]'
-        start = found.end()
-    yield data[start:]
 
 
 def read_or_skip[T](read: Read[T], raw: msgspec.Raw) -> T | Skipped | None:
     """Decode an object with `read`, or return a `Skipped` with the error if that fails."""
     try:
-        return _at_any_depth(read, raw)
+        return read(raw)
     except _UNDECODABLE as error:
         metadata = metadata_of(raw)
         return Skipped(metadata.key if metadata else "", f"{name_of(raw)}: {one_line(str(error))}")
@@ -147,14 +122,7 @@ def read_or_skip[T](read: Read[T], raw: msgspec.Raw) -> T | Skipped | None:
 
 def decode_in_batches[T](data: bytes, read: Read[T], what: str) -> Iterator[Page[T] | None]:
     """Decode a list page in steps. Yields None whenever the caller should let other tasks run, and the page last."""
-    try:
-        page = _LIST.decode(data)
-    except _UNDECODABLE:
-        pieces = []
-        for piece in _without_managed_fields(data):
-            pieces.append(piece)
-            yield None
-        page = decoded(b"".join(pieces), _List, what)
+    page = decoded_by(_LIST, data, what)
     items: list[T] = []
     skipped: list[Skipped] = []
     since_yield = 0
@@ -195,7 +163,7 @@ WATCH_EVENT = msgspec.json.Decoder(WatchEvent)
 def metadata_of(raw: msgspec.Raw) -> Identity | None:
     """Decode only an object's name, namespace, UID and resourceVersion. Returns None if even that fails."""
     try:
-        return _at_any_depth(_NAMED.decode, raw).metadata
+        return _NAMED.decode(raw).metadata
     except _UNDECODABLE:
         return None
 

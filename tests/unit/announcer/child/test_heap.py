@@ -23,10 +23,9 @@ def collections(monkeypatch):
 
 
 def fill_free_lists():
-    """A tuple of a generator is allocated with another size than the one with which it is freed."""
-    for size in range(1, 20):
-        for _ in range(2000):
-            tuple(number for number in range(size))
+    """Python keeps the tuples of a burst for later use."""
+    burst = [(None,) * size for size in range(1, 20) for _ in range(2000)]
+    burst.clear()
 
 
 def test_the_free_lists_are_emptied():

@@ -55,10 +55,8 @@ def test_an_unreadable_object_is_skipped_and_named_if_possible(broken, key, name
     assert [(each.key, each.error.partition(":")[0]) for each in found.skipped] == [(key, named)]
 
 
-def test_managed_fields_that_are_nested_too_deeply_are_removed_in_steps():
+def test_managed_fields_may_be_nested_as_deeply_as_the_api_server_allows():
     data = listing(deeply_managed(b"a"), deeply_managed(b"b"))
-    *pauses, _ = decode_in_batches(data, bytes, "list")
-    assert pauses == [None] * 3
     assert [each.metadata.name for each in decode_page(data, Service, "list").items] == ["a", "b"]
     assert metadata_of(msgspec.Raw(deeply_managed(b"c"))).name == "c"
 
