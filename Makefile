@@ -44,6 +44,7 @@ setup: tools test-tools $(STAMP)  ## the virtual environment and the system pack
 venv: $(STAMP)
 
 tools:
+	$(check-python)
 	@PYTHON=$(PYTHON) bash tools/setup-tools.sh
 
 main-tools:
@@ -59,15 +60,18 @@ test-tools:
 	@PYTHON=$(PYTHON) bash tools/setup-tools.sh test
 
 image-tools:
+	$(check-python)
 	@PYTHON=$(PYTHON) bash tools/setup-tools.sh image
 
 docs-tools:
 	@PYTHON=$(PYTHON) bash tools/setup-tools.sh docs
 
+check-python = @$(PYTHON) -c 'import sys; sys.exit("vipring needs Python 3.15 or later; install it, or name it with PYTHON=FILE" if sys.version_info < (3, 15) else 0)'
+
 # $(call install,LOCK_FILES) adds them and this checkout to the virtual environment.
 define install
+$(check-python)
 @PYTHON=$(PYTHON) bash tools/setup-tools.sh venv
-@$(PYTHON) -c 'import sys; sys.exit("vipring needs Python 3.15 or later; install it, or name it with PYTHON=FILE" if sys.version_info < (3, 15) else 0)'
 @echo "installing into $(VENV): $(1)"
 @test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
 @$(BIN)/python -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes $(addprefix -r ,$(1))
@@ -169,7 +173,7 @@ needs-all: setup
 test-extended: setup kube-tools  ## what test leaves out, except the slow tests (15 min)
 	$(call stages,$(STAGES),--suite=extended)
 
-# pipx takes whichever Python a user has. Pythons differ most in TLS, and in what their builds leave out.
+# The wheel outside the checkout, on a Python of its own. Pythons differ most in TLS, and in what their builds leave out.
 NEWEST ?= 3.15
 NEWEST_TESTS = tests/unit/vipring/test_cli.py tests/unit/vipring/drill/test_website.py tests/unit/vipring/daemon/test_https.py \
   tests/unit/cluster/api/test_transport.py tests/unit/announcer/test_memoryfile.py

@@ -307,7 +307,8 @@ def load_base(buildah: Buildah, archive: Path, platform: str) -> str:
 def _make_base_from_debian(buildah: Buildah, platform: str, work: Path) -> str:
     """Make what BASE is for the Dockerfile: Debian with Python 3.15, and `python` in the path. The image's ID."""
     say(f"making a base image for {platform} from Debian's packages ({DEBIAN}, about half a minute)")
-    run([str(ROOT / "tools/setup-tools.sh"), "base"], "the installation of mmdebstrap")
+    setup = ["env", f"PYTHON={sys.executable}", str(ROOT / "tools/setup-tools.sh"), "base"]
+    run(setup, "the installation of mmdebstrap")
     tree = work / "base.tar"
     settings = run(["apt-config", "dump", "--format", '%f "%v";%n', *_APT_OPTIONS], "apt-config")
     options = work / "apt.conf"

@@ -9,10 +9,8 @@ import re
 from importlib.util import MAGIC_NUMBER, source_hash
 from typing import Final
 
-_INSPECTED: Final = re.compile(
-    r"/venv/.*/site-packages/(vipring/(?!daemon/)|cluster/config/resources/|typer/|pydantic)"
-)
-"""The modules that stay whole. The commands' options and help, and the CRDs' descriptions, are read from them."""
+_INSPECTED: Final = re.compile(r"/venv/.*/site-packages/(vipring/(?!daemon/)|typer/|pydantic)")
+"""The modules that stay whole. The commands' options and help are read from them."""
 _UNCHECKED_HASH: Final = (1).to_bytes(4, "little")
 """The flags of a .pyc file that has a hash in place of its source's time (PEP 552), so that builds are alike."""
 

@@ -85,7 +85,7 @@ class Document(Protocol):
 def escape_output() -> None:
     """Make stdout and stderr escape characters that they cannot encode, instead of raising an exception.
 
-    On Windows, files and pipes get UTF-8 and LF, as from kubectl. Python's default there, the ANSI code page and CRLF,
+    On Windows, files and pipes get UTF-8 and LF, as from kubectl. Python's default there, CRLF,
     would spoil JSON, manifests and shell scripts.
     """
     for stream in (sys.stdout, sys.stderr):

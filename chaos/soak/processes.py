@@ -68,11 +68,9 @@ def find(lab: Lab, node: str, role: str) -> int:
 @contextlib.contextmanager
 def frozen(pid: int) -> Iterator[None]:
     """Stop a process, and let it continue afterwards unless it has been killed. Raises ProcessLookupError."""
-    handle = os.pidfd_open(pid)
+    os.kill(pid, signal.SIGSTOP)
     try:
-        signal.pidfd_send_signal(handle, signal.SIGSTOP)
         yield
     finally:
         with contextlib.suppress(ProcessLookupError):
-            signal.pidfd_send_signal(handle, signal.SIGCONT)
-        os.close(handle)
+            os.kill(pid, signal.SIGCONT)

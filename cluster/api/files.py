@@ -15,6 +15,15 @@ def stamp(path: Path) -> Stamp:
     return stat.st_ino, stat.st_size, stat.st_mtime_ns
 
 
+def may_exist(path: Path) -> bool:
+    """Whether a file is not known to be missing. `Path.exists` also says no if it is not allowed to look."""
+    try:
+        path.stat()
+    except OSError as error:
+        return not isinstance(error, FileNotFoundError | NotADirectoryError)
+    return True
+
+
 def read_bytes(path: Path) -> bytes:
     """The content of a credentials file, at most 4 MiB of it. Raises OSError."""
     with path.open("rb") as file:

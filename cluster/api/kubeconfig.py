@@ -17,7 +17,7 @@ import msgspec
 
 from cluster.api.credentials import Access, StaticToken, TokenFile, TokenSource
 from cluster.api.execplugin import ExecLogin, ExecPlugin, exec_login
-from cluster.api.files import cannot_read, read_bytes
+from cluster.api.files import cannot_read, may_exist, read_bytes
 from cluster.api.plugins import provider_login
 from cluster.api.proxies import proxy_of_environment
 from cluster.api.tls import ClientTls
@@ -110,21 +110,14 @@ def _default_path(environ: Mapping[str, str]) -> Path:
     if sys.platform == "win32":
         drive, path, profile = (environ.get(name) for name in ("HOMEDRIVE", "HOMEPATH", "USERPROFILE"))
         homes = (home, drive + path if drive and path else None, profile)
-        found = (each for each in homes if each and _exists(Path(each, ".kube", "config")))
+        found = (each for each in homes if each and Path(each, ".kube", "config").exists())
         home = next(found, home or profile or homes[1])
     return Path(home or "/", ".kube", "config")
 
 
-def _exists(path: Path) -> bool:
-    try:
-        return path.exists()
-    except OSError:  # for example, on a network drive that is out of reach
-        return False
-
-
 def context_names(paths: Sequence[Path]) -> list[str]:
     """List the context names in these kubeconfig files, and skip missing files. Raises CredentialsError."""
-    return [each.name for path in paths if path.exists() for each in _load_kubeconfig(path).contexts]
+    return [each.name for path in paths if may_exist(path) for each in _load_kubeconfig(path).contexts]
 
 
 def kubeconfig_access(
@@ -137,7 +130,7 @@ def kubeconfig_access(
     Raises a CredentialsError that names the file or the entry.
     """
     where = _PATH_SEPARATOR.join(str(path) for path in paths)
-    files = [(path.parent, _load_kubeconfig(path)) for path in paths if len(paths) == 1 or path.exists()]
+    files = [(path.parent, _load_kubeconfig(path)) for path in paths if len(paths) == 1 or may_exist(path)]
     name = context or next((file.current_context for _, file in files if file.current_context), None)
     if not files:
         raise CredentialsError(f"{where}: none of these files exists")

@@ -31,7 +31,7 @@ _TAG_PREFIX = "tag:yaml.org,2002:"
 _TAGS = frozenset(_TAG_PREFIX + kind for kind in ("str", "int", "bool", "null", "map", "seq", "float"))
 
 
-type Tree = "dict[str, Tree] | list[Tree] | Scalar | None"
+type Tree = dict[str, Tree] | list[Tree] | Scalar | None
 
 
 def load_document(text: str, named: Callable[[str], str] = shown) -> Tree:

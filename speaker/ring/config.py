@@ -6,6 +6,7 @@ from typing import Annotated, Final
 
 import msgspec
 
+from cluster.api.files import may_exist
 from cluster.times import go_duration
 from gossip.config import SwimConfig
 from gossip.errors import ConfigError
@@ -79,7 +80,7 @@ def swim_config(options: RingOptions) -> SwimConfig:
         ConfigError: the file is unreadable or invalid. The message names the file and the field.
     """
     path = Path(options.config_path)
-    if options.config_wanted or path.exists():
+    if options.config_wanted or may_exist(path):
         config = _from_file(path)
     else:
         config = SwimConfig.wan() if options.wan else SwimConfig.lan()

@@ -36,7 +36,7 @@ def test_every_chart_names_the_image_that_docker_pushed(helm: Helm, tmp_path: Pa
             "from tools.publish import main; exit(main())"
         )
         subprocess.run(
-            [sys.executable, "-c", script, *arguments("python3 -m tools.publish", prefix)],
+            [sys.executable, "-c", script, *arguments("python3.15 -m tools.publish", prefix)],
             cwd=ROOT,
             env=helm.environment | {"PATH": str(tmp_path)},
             check=True,

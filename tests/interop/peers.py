@@ -46,9 +46,7 @@ def build(version: str) -> Path:
     """The Go program of memberlist/ for one version of hashicorp/memberlist."""
     go = shutil.which("go", path=os.environ["PATH"] + os.pathsep + "/usr/local/go/bin")
     if go is None:
-        pytest.fail(
-            "go is missing; install Go 1.27 or later: sudo apt-get install golang-go (that of Debian 12 is too old)"
-        )
+        pytest.fail("go is missing; install Go 1.27 or later from https://go.dev/dl")
     program = BUILD / f"memberlist-{version}"
     module = [] if version == NEWEST else [f"-modfile={version}.mod"]
     command = [go, "build", *module, "-o", str(program), "."]

@@ -7,7 +7,6 @@ import gc
 import importlib
 import json
 import os
-import select
 import signal
 import tempfile
 import traceback
@@ -28,11 +27,16 @@ def run(case: Callable[[], None]) -> tuple[int, str]:
     with tempfile.TemporaryFile() as output:
         if not (pid := fork_init()):
             _child(case, output.fileno())
-        with open(os.pidfd_open(pid), "rb") as ended:
-            if not select.select([ended], [], [], LIMIT_S)[0]:
-                os.write(output.fileno(), f"killed after {LIMIT_S} s".encode())
-                os.kill(pid, signal.SIGKILL)
+
+        def kill(*_: object) -> None:
+            os.write(output.fileno(), f"killed after {LIMIT_S} s".encode())
+            os.kill(pid, signal.SIGKILL)
+
+        before = signal.signal(signal.SIGALRM, kill)
+        signal.alarm(LIMIT_S)
         status = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+        signal.alarm(0)
+        signal.signal(signal.SIGALRM, before)
         output.seek(0)
         return status, output.read().decode(errors="replace")
 

@@ -50,7 +50,8 @@ def test_keeps_one_capability_and_little_memory(answers: dict[str, Any]) -> None
     assert {int(status[name], 16) for name in ("CapPrm", "CapEff")} == {cap_net_raw}
     assert int(status["CapInh"], 16) == int(status["CapAmb"], 16) == 0
     assert status["NoNewPrivs"] == "1"
-    assert int(status["VmRSS"].split()[0]) < 16 * 1024
+    # The rest of the resident memory is the interpreter's file, whose size depends on its build.
+    assert int(status["RssAnon"].split()[0]) < 10 * 1024
 
 
 def test_tells_its_interfaces(answers: dict[str, Any]) -> None:

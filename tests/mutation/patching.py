@@ -80,6 +80,8 @@ def _rewritten(node, rewrite):
 def _install(function, rewrite):
     loaded = _loaded(function)
     node = _rewritten(function.node, rewrite)
+    # Type parameters would nest the function's code in that of a further scope.
+    node.type_params = []
     # The new code must have the same closure, even if it no longer calls super().
     node.body += [ast.Expr(_expression(name)) for name in loaded.__code__.co_freevars]
     module = ast.parse(f"class {function.owner}: pass" if function.owner else "")

@@ -52,7 +52,7 @@ def test_a_module_loses_only_what_nothing_reads(tmp_path, name):
     assert raised.traceback[-1].lineno + 1 == len(SOURCE.splitlines())
 
 
-@pytest.mark.parametrize("name", ["vipring/cli.py", "typer/main.py", "cluster/config/resources/kinds.py"])
+@pytest.mark.parametrize("name", ["vipring/cli.py", "typer/main.py"])
 def test_a_module_that_is_inspected_stays_whole(tmp_path, name):
     module = load(tmp_path, name)
     assert (module.Pool.__doc__, module.check.__annotations__["value"]) == ("A class.", int)

@@ -18,6 +18,7 @@ REVISION: Final = "vipring.io/revision"
 """A label on the Pods that `vipring migrate` creates. Its value changes with the image and the manifest."""
 STATUS_KINDS: Final = {LAYER2: L2_STATUS.name, BGP: BGP_STATUS.name}
 
+_DEEPEST_FIELDS: Final = 100
 _VERSIONS: Final = {
     **dict.fromkeys(("Pod", "Service", "Secret", "ConfigMap", "Node", "Namespace", "ServiceAccount"), "v1"),
     **dict.fromkeys(("LimitRange", "ResourceQuota"), "v1"),
@@ -66,8 +67,8 @@ class Ref(NamedTuple):
         return f"/{root}/{self.api_version}/{within}{self.resource.partition('.')[0]}/{self.name}".rstrip("/")
 
     def typed(self, items: Iterable[Tree]) -> list[Tree]:
-        """Add apiVersion and kind to list items, from which the API server omits them."""
-        return [{"apiVersion": self.api_version, "kind": self.kind, **item} for item in items]
+        """Add apiVersion and kind to list items, from which the API server omits them, and bound their depth."""
+        return [{"apiVersion": self.api_version, "kind": self.kind, **_shallow(item)} for item in items]
 
     @override
     def __str__(self) -> str:
@@ -75,6 +76,19 @@ class Ref(NamedTuple):
 
 
 Store = dict[Ref, Tree]
+
+
+def _shallow(tree: Tree) -> Tree:
+    """Empty an object's managedFields if they are nested too deeply for recursive code.
+
+    A tenant can nest them 10,000 levels deep. If such an object is written back, the API server keeps its stored ones.
+    """
+    level = [entry.get("fieldsV1") or {} for entry in tree.get("metadata", {}).get("managedFields") or ()]
+    for _ in range(_DEEPEST_FIELDS):
+        level = [inner for fields in level for inner in fields.values() if inner and isinstance(inner, dict)]
+        if not level:
+            return tree
+    return tree | {"metadata": tree["metadata"] | {"managedFields": []}}
 
 
 def ref_of(tree: Tree) -> Ref:

@@ -392,7 +392,6 @@ def _as_stored(value: object, *, exact: bool = False) -> object:
     """
     if isinstance(value, dict):
         ours = "spec" in value and in_group(value)
-        # Use a loop: a comprehension adds a stack frame per level, and would hit the recursion limit before MAX_DEPTH.
         stored = {}
         for key, inner in value.items():
             if inner is not None:
@@ -400,10 +399,7 @@ def _as_stored(value: object, *, exact: bool = False) -> object:
                 stored[name] = _as_stored(inner, exact=exact or (ours and key == "spec"))
         return stored
     if isinstance(value, list):
-        entries = []
-        for inner in value:
-            entries.append(_as_stored(inner, exact=exact))  # noqa: PERF401 - saves a stack frame
-        return entries
+        return [_as_stored(inner, exact=exact) for inner in value]
     if exact and isinstance(value, _Ambiguous):
         value = value.value()
     if isinstance(value, float) and value.is_integer():

@@ -119,3 +119,11 @@ def test_proxies(tmp_path: Path) -> None:
     file = written(tmp_path, cluster="    proxy-url: http://mine:1")
     access = kubeconfig_access([file], environ={**environ, "NO_PROXY": "*"})
     assert (access.proxy, access.proxy_from) == ("http://mine:1", "proxy-url")
+
+
+def test_a_listed_file_that_cannot_be_reached_is_not_passed_over(tmp_path):
+    """The next file could name another cluster. Root may read everything, so a loop of links stands in."""
+    loop = tmp_path / "loop"
+    loop.symlink_to(loop)
+    with pytest.raises(CredentialsError, match="loop: cannot be read"):
+        kubeconfig_access([loop, tmp_path / "missing"])

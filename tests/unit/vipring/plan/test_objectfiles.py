@@ -1,7 +1,9 @@
 """Files of Kubernetes objects, as the API server would hand them out."""
 
+import msgspec
 import pytest
 
+from vipring.kube.objects import Ref
 from vipring.plan.objectfiles import Objects, load, text_of
 
 
@@ -28,6 +30,16 @@ metadata: {name: ignored}
     assert objects.errors == []
     assert set(objects.services) == {"default/a", "x/b", "default/c"}
     assert set(objects.nodes) == {"n1"}
+
+
+@pytest.mark.parametrize(("depth", "entries"), [(20, 1), (9990, 0)])
+def test_a_tenants_deep_managed_fields_do_not_hide_a_live_service(depth, entries):
+    fields = b'{"f:a":' * depth + b"{}" + b"}" * depth
+    item = b'{"metadata":{"name":"deep","managedFields":[{"fieldsV1":%b}]},"spec":{"type":"LoadBalancer"}}'
+    (tree,) = Ref("Service").typed([msgspec.json.decode(item % fields)])
+    assert len(tree["metadata"]["managedFields"]) == entries
+    found = read(msgspec.json.encode(tree).decode())
+    assert (list(found.services), found.errors) == (["default/deep"], [])
 
 
 def test_the_last_of_two_counts() -> None:
