@@ -129,7 +129,7 @@ class Transport(httpx2.AsyncBaseTransport):
                 limits=httpx2.Limits(
                     max_connections=None, max_keepalive_connections=self._kept_idle, keepalive_expiry=_KEPT_S
                 ),
-                proxy=self._access.proxy,
+                proxy=_proxy(self._access.proxy) if self._access.proxy else None,
                 socket_options=self._socket_options,
             )
         except ImportError:
@@ -175,3 +175,12 @@ def refusal(error: BaseException) -> ssl.SSLCertVerificationError | None:
     """Why the server's certificate was refused, if that is what went wrong."""
     found = (cause for cause in causes(error) if isinstance(cause, ssl.SSLCertVerificationError))
     return next(found, None)
+
+
+def _proxy(url: str) -> httpx2.Proxy:
+    """An HTTPS proxy is verified with the system's CAs, and as leniently as the API server."""
+    if httpx2.URL(url).scheme != "https":
+        return httpx2.Proxy(url)
+    context = client_context()
+    context.load_default_certs()
+    return httpx2.Proxy(url, ssl_context=context)
