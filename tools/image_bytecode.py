@@ -11,6 +11,11 @@ from typing import Final
 
 _INSPECTED: Final = re.compile(r"/venv/.*/site-packages/(vipring/(?!daemon/)|typer/|pydantic)")
 """The modules that stay whole. The commands' options and help are read from them."""
+_PLAIN_DECORATORS: Final = frozenset({
+    "abstractmethod", "asynccontextmanager", "cached_property", "classmethod", "contextmanager", "overload", "override",
+    "property", "setter", "staticmethod",
+})  # many short words  # fmt: skip
+"""These read no annotations."""
 _UNCHECKED_HASH: Final = (1).to_bytes(4, "little")
 """The flags of a .pyc file that has a hash in place of its source's time (PEP 552), so that builds are alike."""
 
@@ -39,9 +44,23 @@ def _drop_docstring(node: ast.AST) -> None:
 
 
 def _drop_annotations(node: ast.AST) -> None:
-    """A decorator may read a function's annotations, and dataclasses need those of a class. So these stay."""
-    if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and not node.decorator_list:
+    """Dataclasses need the annotations of a class, and an unknown decorator may read a function's. So these stay."""
+    if isinstance(node, ast.Module):
+        node.body = list(map(_without_annotation, node.body))
+    elif isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and all(
+        map(_is_plain, node.decorator_list)
+    ):
         node.returns = None
         for argument in ast.walk(node.args):
             if isinstance(argument, ast.arg):
                 argument.annotation = None
+
+
+def _is_plain(decorator: ast.expr) -> bool:
+    return ast.unparse(decorator).rpartition(".")[2] in _PLAIN_DECORATORS
+
+
+def _without_annotation(statement: ast.stmt) -> ast.stmt:
+    if isinstance(statement, ast.AnnAssign) and statement.value is not None:
+        return ast.copy_location(ast.Assign([statement.target], statement.value), statement)
+    return statement

@@ -17,7 +17,6 @@ def main() -> None:
     if sys.platform == "linux" and argv[:1] in (["speaker"], ["controller"], ["reporter"]):
         from vipring.daemon import entry
 
-        entry.leave_out_uvicorn_cli()
         sys.exit(getattr(entry, argv[0])(argv[1:]))
     _collect_garbage_rarely()
     from vipring.cli import app

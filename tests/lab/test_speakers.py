@@ -3,7 +3,9 @@
 The functions named `inside_…` run in namespaces of their own, started by the one test at the end of this file.
 """
 
+import itertools
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -14,6 +16,7 @@ import pytest
 
 from tests.lab.support.processes import CONFIG, Process, Stage, members, set_up_network, vip
 from tests.namespaces import ISOLATED
+from tools.image_bytecode import compiled
 
 SPEAKER_MB = 43.0
 """The limit of anonymous memory, about 1 MB above that of 0.9.0."""
@@ -45,10 +48,10 @@ async def inside_a_service_is_announced_by_one_through_an_api_outage(tmp_path: P
     set_up_network(2)
     async with Stage(tmp_path) as stage:
         await stage.create_cluster(2)
-        speakers = [
-            stage.start_speaker(1, python=["-X", "importtime"], confined=True),
-            stage.start_speaker(2, confined=True),
-        ]
+        first = stage.start_speaker(1, python=["-v"], confined=True)
+        await stage.until("the first speaker's imports", lambda: has_started(stage))
+        as_in_the_image = compile_as_in_the_image(first, tmp_path / "bytecode")
+        speakers = [first, stage.start_speaker(2, python=as_in_the_image, confined=True)]
         controller = stage.start_controller()
         await stage.create_service("web")
         ip, owner, other = await both_announce_one_address(stage)
@@ -70,6 +73,26 @@ async def inside_a_service_is_announced_by_one_through_an_api_outage(tmp_path: P
         await an_api_outage_changes_nothing(stage, [*speakers, controller], ip, owner, other)
         await stage.server.pause()  # a takeover needs nothing of the API server
         await goodbye_hands_over(stage, holder, ip, owner, other)
+
+
+async def has_started(stage: Stage) -> bool:
+    return all([(await stage.page(1, page))[0] == 200 for page in ("readyz", "metrics")])
+
+
+def imports(speaker: Process) -> list[str]:
+    """The interpreter's own list, from its option -v."""
+    return re.findall(r"^import '([\w.]+)'", speaker.err.read_text(), re.MULTILINE)
+
+
+def compile_as_in_the_image(speaker: Process, directory: Path) -> list[str]:
+    """Compile a speaker's modules into a directory, and return the options with which Python takes them from there."""
+    for name, root in itertools.product(imports(speaker), map(Path, filter(None, sys.path))):
+        module = root / name.replace(".", "/")
+        for source in filter(Path.is_file, (module.with_suffix(".py"), module / "__init__.py")):
+            cached = directory / source.relative_to("/").with_suffix(f".{sys.implementation.cache_tag}.pyc")
+            cached.parent.mkdir(parents=True, exist_ok=True)
+            cached.write_bytes(compiled(str(source), source.read_bytes()))
+    return ["-X", f"pycache_prefix={directory}", "-X", "no_debug_ranges"]
 
 
 async def ready(stage: Stage) -> bool:
@@ -104,12 +127,9 @@ def only_what_the_manifest_grants(speaker: Process) -> None:
 
 
 def nothing_heavy(speaker: Process) -> None:
-    """The interpreter's own list of imports (-X importtime) names none of the command line's or the tests' packages.
-
-    Submodules are what counts: a name alone may be an import that was tried and refused.
-    """
-    names = [line.rsplit("|", 1)[-1].strip() for line in speaker.err.read_text().splitlines()]
-    imported = {name.split(".")[0] for name in names if "." in name}
+    """A speaker imports none of the command line's or the tests' packages."""
+    names = imports(speaker)
+    imported = {name.split(".")[0] for name in names}
     assert {"anyio", "httpx2", "structlog", "gossip"} <= imported
     heavy = {"typer", "click", "rich", "greenlet", "scapy", "kubernetes", "pytest", "hypothesis"}
     assert sorted(imported & heavy) == []
@@ -119,6 +139,7 @@ def nothing_heavy(speaker: Process) -> None:
         "announcer.bfd",
         "announcer.layer2.wire.ndp",
         "difflib",
+        "uvicorn.main",
         "vipring.daemon.https",
     )
     assert [name for name in names if name.startswith(unused)] == []

@@ -11,11 +11,15 @@ from tools.image_bytecode import compiled
 SOURCE = b'''"""A module."""
 from __future__ import division
 import dataclasses, functools
+LIMIT: int = 3
 
 @dataclasses.dataclass
 class Pool:
     """A class."""
     size: int
+
+    @property
+    def empty(self) -> bool: ...
 
 @functools.singledispatch
 def kind(value): ...
@@ -46,6 +50,7 @@ def test_a_module_loses_only_what_nothing_reads(tmp_path, name):
     module = load(tmp_path, name)
     assert (module.__doc__, module.check.__doc__, module.check.__annotations__) == (None, None, {})
     assert [field.name for field in dataclasses.fields(module.Pool)] == ["size"]
+    assert (module.LIMIT, module.__annotations__, module.Pool.empty.fget.__annotations__) == (3, {}, {})
     assert module.kind(1) == "number"
     with pytest.raises(AssertionError) as raised:
         module.check(0)
