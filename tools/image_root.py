@@ -44,9 +44,9 @@ _WANTED: Final = re.compile(
 _FOR_BUILDS: Final = re.compile(r"/__pycache__/|\.(pyi|pyx|pxd|c|h|a)$")
 _UNUSED: Final = re.compile(
     r"(site-packages|ensurepip|venv|config-[^/]*|test|pydoc_data|idlelib|tkinter|turtledemo"
-    r"|curses|dbm|sqlite3)/"
-    r"|(sitecustomize|turtle|bz2|lzma|_pydecimal)\.py"
-    r"|lib-dynload/_?(bz2|ctypes_test|curses|dbm|gdbm|lzma|readline|sqlite3|test|tkinter|uuid|xx|zstd)"
+    r"|curses|dbm|profiling|sqlite3)/"
+    r"|(sitecustomize|turtle|cProfile|bz2|lzma|_pydecimal)\.py"
+    r"|lib-dynload/_?(bz2|ctypes_test|curses|dbm|gdbm|lzma|readline|remote_debugging|sqlite3|test|tkinter|uuid|xx|zstd)"
 )
 """The parts of the standard library that install packages, are large, or need a further library."""
 

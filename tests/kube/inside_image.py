@@ -9,6 +9,7 @@ import importlib
 import importlib.metadata
 import io
 import os
+import re
 import socket
 import ssl
 import struct
@@ -16,6 +17,7 @@ import sys
 import threading
 import time
 import traceback
+from pathlib import PurePath
 
 import typer.main
 
@@ -27,7 +29,9 @@ IFF_UP = 1
 
 
 def modules_load() -> None:
-    files = [file for file in importlib.metadata.files("vipring") if file.suffix == ".py"]
+    # `importlib.metadata.files` would leave out the sources, which the image lacks.
+    record = importlib.metadata.distribution("vipring").read_text("RECORD")
+    files = list(map(PurePath, re.findall(r"^(.+\.py),", record, re.MULTILINE)))
     assert len(files) > 100
     for file in files:
         if file.parts[0] != "chaos" and file.stem != "__main__":

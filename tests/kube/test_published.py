@@ -293,6 +293,8 @@ def debian_packages(architecture: str) -> set[tuple[str, str]]:
             status = layer.extractfile("var/lib/dpkg/status").read().decode()
             found = dict(re.findall(r"^Package: (\S+)$.*?^Version: (\S+)$", status, re.MULTILINE | re.DOTALL))
             unlisted = {f"/{member.name}" for member in layer if not member.isdir()}
+            # These links lead into /usr.
+            unlisted -= {"/lib", "/lib64"}
             for name in found:
                 listed = set(layer.extractfile(f"var/lib/dpkg/info/{name}.list").read().decode().splitlines())
                 assert {f"/usr/share/doc/{name}/copyright"} < listed <= unlisted
