@@ -72,8 +72,8 @@ async def test_back_undoes_each_choice_and_the_url_matches_the_view(browser, url
 async def test_a_shared_link_and_the_way_back_from_the_manual_show_the_same_view(browser, url):
     node = overview(url)["findings"][0]["node"]
     link = f"{url}?filter={node}&node={node}&period=24h#timeline"
-    async with tab(browser, link) as page:
-        await page.set_viewport_size(NARROW)
+    # The page scrolls to the link's section once, so the window must have its size by then.
+    async with tab(browser, link, size=NARROW) as page:
         dialog = page.get_by_role("dialog")
         await dialog.get_by_role("link", name="docs/reference/trouble.md").click()
         await expect(page.locator(":target")).to_have_text("SingleNodeService")

@@ -45,12 +45,12 @@ async def chromium() -> AsyncIterator[Browser]:
 
 @asynccontextmanager
 async def tab(
-    browser: Browser, url: str, *, excused: str | None = None, zone: str | None = None
+    browser: Browser, url: str, *, excused: str | None = None, zone: str | None = None, size: dict = WIDE
 ) -> AsyncIterator[Page]:
     """An open page. In the end, its console must be empty but for lines with `excused`, and it asked nobody else."""
     console: list[str] = []
     asked: list[str] = []
-    async with await browser.new_context(viewport=WIDE, timezone_id=zone) as context:
+    async with await browser.new_context(viewport=size, timezone_id=zone) as context:
         page = await context.new_page()
         page.on("console", lambda message: console.append(message.text))
         page.on("pageerror", lambda error: console.append(error.stack or error.message))
