@@ -286,6 +286,7 @@ def an_upgrade_through_all_releases_keeps_connections_and_leaves_nothing_stale()
         a.commit(*state, replace=True)
         assert_nothing_is_stale(a, new)
         assert all_work(opened)
+        wait("the delayed ACKs, which an owner without tables resets", lambda: all(c.idle for c in opened))
 
 
 @case
