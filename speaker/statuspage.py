@@ -36,14 +36,9 @@ from speaker.status import (
     SpreadStatus,
     UnprotectedStatus,
     VipStatus,
-    address_status,
     briefly,
-    route_status,
-    service_diagnosis,
-    sorted_members,
-    vip_status,
-    with_neighbours,
 )
+from speaker.statusparts import address_status, route_status, service_diagnosis, vip_status, with_neighbours
 
 
 class StatusPage:
@@ -214,7 +209,7 @@ def ring_status(state: SpeakerState, *, brief: bool = False) -> RingStatus:
     return RingStatus(
         encrypted=state.ring.encrypted,
         enabled=state.ring.enabled,
-        members=sorted_members([member_status(state, view) for view in views]),
+        members=tuple(member_status(state, view) for view in sorted(views, key=lambda view: view.name)),
         outsiders=tuple(
             OutsiderStatus(
                 state.peers.node_at(outsider.address) or "",

@@ -8,7 +8,8 @@ from cluster.errors import ClusterError
 from cluster.objects import ConfigMap, Container, EndpointSlice, Service
 from cluster.services.slim import is_announceable, read_service
 from speaker.ring.compatibility import speaker_of
-from speaker.status import ServiceDiagnosis, service_diagnosis
+from speaker.status import ServiceDiagnosis
+from speaker.statusparts import service_diagnosis
 from vipring.kube.objects import Ref
 
 if TYPE_CHECKING:

@@ -13,8 +13,9 @@ from speaker.decide.views import MAINTENANCE_LABEL
 from speaker.journal.causes import Causes
 from speaker.ring.apiserver import CONFIRM_S, HOLD_S, LONGEST_HOLD_S, SETTLE_S
 from speaker.ring.members import lost_by
-from speaker.status import ApiServerStatus, vip_status
+from speaker.status import ApiServerStatus
 from speaker.statuspage import member_status
+from speaker.statusparts import vip_status
 from tests.edits import edited
 from tests.unit.speaker.boot_builders import decider, settle
 from tests.unit.speaker.booted import RUNNING, WAITING, Booted

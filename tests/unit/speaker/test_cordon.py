@@ -22,7 +22,7 @@ from speaker.decide.views import MAINTENANCE_LABEL
 from speaker.options import SpeakerOptions
 from speaker.ring.compatibility import compatibility_mode
 from speaker.ringevents import RingEventHandler
-from speaker.status import route_status
+from speaker.statusparts import route_status
 from tests.unit.speaker import builders
 from tests.unit.speaker.bgp.builders import VIP as ROUTED
 from tests.unit.speaker.bgp.builders import decider, labelled, replace_conditions

@@ -14,7 +14,7 @@ from speaker.ring.lossylink import HOLD_S, TURN_S, LossyLink
 from speaker.ring.members import lost_by
 from speaker.ring.table import MemberTable
 from speaker.ring.yielding import MAX_POOLS, pool_hash
-from speaker.status import vip_status
+from speaker.statusparts import vip_status
 from tests.unit.speaker.boot_builders import EVERYWHERE, ONLY_HERE, decider, settle
 from tests.unit.speaker.booted import RUNNING, Booted
 from tests.unit.speaker.builders import CONFIG, view

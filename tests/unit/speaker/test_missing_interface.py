@@ -15,8 +15,8 @@ from speaker.journal.causes import Causes
 from speaker.layer2.blocked import BlockedAddresses
 from speaker.ring.members import lost_by
 from speaker.ring.yielding import MAX_PREFIXES, Yielding
-from speaker.status import vip_status
 from speaker.statuspage import member_status
+from speaker.statusparts import vip_status
 from tests.edits import edited
 from tests.resources import config, l2, pool
 from tests.unit.speaker.boot_builders import settle

@@ -1,0 +1,154 @@
+"""Builds the parts of /status that describe one address or Service, from the decisions. Pure."""
+
+import heapq
+from collections.abc import Callable, Collection, Sequence
+
+import msgspec
+
+from cluster.address import Address, Network
+from election.model import Reason
+from speaker.decide.anycast import Alike
+from speaker.decide.diagnosis import Diagnosis
+from speaker.decide.queries import DecisionState
+from speaker.status import (
+    RANKED,
+    AddressStatus,
+    RelayStatus,
+    RouteStatus,
+    ServiceDiagnosis,
+    SpreadStatus,
+    VipStatus,
+    WireStatus,
+)
+
+
+def route_status(address: Address, decider: DecisionState, wires: Sequence[WireStatus]) -> RouteStatus | None:
+    """Build an address's BGP status, or None if it has none. `wires` has each announcer's state for the address."""
+    nodes = decider.anycast_refusals(address)
+    if not nodes:
+        return None
+    return RouteStatus(
+        address=str(address),
+        services=decider.users(address),
+        nodes=tuple(node for node, reason in nodes.items() if reason is None),
+        announcing=any(wire.announcing and wire.routes for wire in wires),
+        excluded={node: str(reason) for node, reason in nodes.items() if reason is not None},
+        routes=tuple(route for wire in wires for route in wire.routes),
+        backups=tuple(decider.backups(address, nodes)),
+    )
+
+
+def vip_status(
+    address: Address,
+    decider: DecisionState,
+    wires: Sequence[WireStatus],
+    wall: Callable[[float], str],
+    is_lossy: Callable[[str], bool] = lambda _: False,
+    api_yielded: Callable[[str], Collection[Network]] = lambda _: (),
+    without_interface: Callable[[str], Collection[Network]] = lambda _: (),
+) -> VipStatus:
+    """Build the status of a layer 2 address.
+
+    `wires` has each announcer's state for the address. `wall` turns monotonic seconds into RFC 3339.
+    `is_lossy` tells whether a node yields its addresses because of packet loss. `api_yielded` returns what a node
+    yields because of its API server, and `without_interface` what it yields for lack of the named interfaces.
+    """
+
+    def named(node: str, reason: Reason) -> Reason:
+        if reason is not Reason.SEGMENT_LOST:
+            return reason
+        if any(address in prefix for prefix in api_yielded(node)):
+            return Reason.API_SERVER_NOT_READY
+        if any(address in prefix for prefix in without_interface(node)):
+            return Reason.INTERFACE_MISSING
+        return Reason.PACKET_LOSS if is_lossy(node) else reason
+
+    ranking = decider.ranking(address)
+    return VipStatus(
+        address=str(address),
+        services=decider.users(address),
+        owner=decider.owner(address),
+        announcing=any(wire.announcing for wire in wires if not wire.routes),
+        since=wall(decider.since[address]),
+        ranking=tuple(ranking.nodes),
+        excluded={node: str(named(node, reason)) for node, reason in sorted(ranking.excluded.items())},
+        interfaces=tuple(name for wire in wires for name in wire.interfaces),
+        claim=next((wire.claim for wire in wires if wire.claim is not None), None),
+        kept_until=_kept_until(address, decider, wall),
+    )
+
+
+def _kept_until(address: Address, decider: DecisionState, wall: Callable[[float], str]) -> str:
+    kept = decider.takeovers.kept.get(address)
+    return wall(kept.until) if kept is not None else ""
+
+
+def address_status(
+    address: Address,
+    decider: DecisionState,
+    known: Alike,
+    node_sets: dict[frozenset[str], int],
+    wall: Callable[[float], str],
+) -> AddressStatus:
+    """Build one address's row of the `table` view, without computing any election hash.
+
+    `known` caches the announcing nodes across calls. `node_sets` collects the large node sets, each with its index.
+    """
+    pool = decider.pool_of(address)
+    elected = decider.is_elected(address)
+    routed = decider.is_anycast(address)
+    nodes = decider.announcing(address, known) if routed else frozenset()
+    node_set = None
+    if len(nodes) > RANKED:
+        node_set = node_sets.setdefault(nodes, len(node_sets))
+    return AddressStatus(
+        address=str(address),
+        services=decider.users(address),
+        pool=pool.name if pool is not None else "",
+        elected=elected,
+        owner=decider.owner(address),
+        since=wall(decider.since[address]) if address in decider.since else "",
+        routed=routed,
+        nodes=tuple(heapq.nsmallest(RANKED, nodes)),
+        node_count=len(nodes),
+        node_set=node_set,
+        kept_until=_kept_until(address, decider, wall),
+    )
+
+
+def with_neighbours(
+    spread: SpreadStatus, planned: Collection[str], node: str, relay: RelayStatus
+) -> SpreadStatus:
+    """Return the spreading status `spread`, with the problems added that the relay's probes have found.
+
+    `planned` are the nodes that should get a share of the connections, and `node` is this node's name.
+    """
+    others = [
+        neighbour for neighbour in relay.neighbours if neighbour.node in planned and neighbour.node != node
+    ]
+    if not others:
+        return spread
+    if not any(neighbour.interface for neighbour in relay.neighbours):
+        return msgspec.structs.replace(spread, not_spread="no other Node has an address on the same segment")
+    version = ":" in spread.addresses[0]
+    failing = (neighbour for neighbour in others if neighbour.interface and neighbour.state == "alive")
+    unreached = sorted({neighbour.node for neighbour in failing if (":" in neighbour.address) == version})
+    return msgspec.structs.replace(spread, unreached=tuple(unreached))
+
+
+def service_diagnosis(diagnosis: Diagnosis) -> ServiceDiagnosis:
+    """Convert a diagnosis to its JSON structure for /status."""
+    return ServiceDiagnosis(
+        service=diagnosis.service,
+        problem=diagnosis.problem,
+        type=diagnosis.type,
+        addresses=diagnosis.addresses,
+        pools=diagnosis.pools,
+        ready_endpoints=diagnosis.ready_endpoints,
+        endpoints=diagnosis.endpoints,
+        notes=diagnosis.notes,
+        missing_family=diagnosis.missing_family,
+        why=diagnosis.why,
+        why_code=diagnosis.why_code,
+        remedy=diagnosis.remedy,
+    )
