@@ -73,7 +73,7 @@ def rejected(reason: RejectReason) -> PeerRejected:
 
 
 def test_a_different_secret_names_the_peer_and_says_so() -> None:
-    line = rejected_line(rejected(RejectReason.UNDECRYPTABLE), "n2", key_size=32, left_out=7)
+    line = rejected_line(rejected(RejectReason.UNDECRYPTABLE), "n2", left_out=7)
     assert line.event == "peerRejected"
     assert line.fields["peer"] == "198.18.0.12"
     assert line.fields["peerNode"] == "n2"
@@ -85,7 +85,7 @@ def test_a_different_secret_names_the_peer_and_says_so() -> None:
 
 
 def test_a_peer_that_no_pod_explains_is_named_by_its_address() -> None:
-    line = rejected_line(rejected(RejectReason.MALFORMED), None, key_size=32, left_out=0)
+    line = rejected_line(rejected(RejectReason.MALFORMED), None, left_out=0)
     assert "peerNode" not in line.fields
     assert "suppressed" not in line.fields
     assert "198.18.0.12" in str(line.fields["msg"])
