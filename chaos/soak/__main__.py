@@ -47,6 +47,7 @@ class _Run:
         self._replayed = schedule.read(args.replay) if args.replay else None
         self._outcomes: list[Outcome] = []
         self._samples: list[growth.Sample] = []
+        self._lowest = growth.LowestMemory()
 
     def _rounds(self, elapsed: Callable[[], float]) -> Iterator[Round]:
         seconds = self._args.minutes * 60
@@ -70,7 +71,10 @@ class _Run:
         async with running_site() as site:
             complete = False
             try:
-                await self._play(site)
+                async with anyio.create_task_group() as tasks:
+                    tasks.start_soon(self._lowest.follow)
+                    await self._play(site)
+                    tasks.cancel_scope.cancel()
                 complete = True
             finally:
                 shutil.rmtree(self._out / "logs", ignore_errors=True)
@@ -86,10 +90,11 @@ class _Run:
             if violations := await player.prepare(routed=planned.routed):
                 raise ChaosError(f"the cluster is not well before round {planned.number}: {violations[0]}")
             if not self._samples:
-                self._samples.append(await growth.sample(site, 0))
+                self._samples.append(await growth.sample(site, 0, self._lowest))
             outcome = await player.play(planned)
             try:
-                self._samples.append(await growth.sample(site, round(time.monotonic() - began, 1)))
+                at = round(time.monotonic() - began, 1)
+                self._samples.append(await growth.sample(site, at, self._lowest))
             except (LabError, ClusterError, OSError) as error:
                 outcome.violations.append(f"growth: {SPARED} cannot be measured: {error}")
             else:

@@ -1,12 +1,15 @@
 """Measures the spared node's speaker and controller after each round, and judges their growth."""
 
+import contextlib
+import math
 import os
 import re
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 from statistics import median, mode
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Never
 
+import anyio
 import msgspec
 
 from chaos.soak import processes, rules
@@ -17,11 +20,12 @@ from chaos.stage import read_page
 MOST_GROWTH_KB: Final = 1000
 _WINDOW: Final = 5
 """So many samples are compared at most, from each end of the second half."""
+_READING_S: Final = 1.0
 _JOURNAL_LOGS: Final = ("claims", "local", "sightings", "members")
 
 
 class Usage(msgspec.Struct, frozen=True):
-    """What a program holds, with its child processes. Memory is the resident anonymous one, in 1,000 bytes."""
+    """What a program holds, with its child processes. Memory is that of `LowestMemory`, in 1,000 bytes."""
 
     pid: int
     memory_kb: int
@@ -48,6 +52,43 @@ class Growth(NamedTuple):
     before: int
     after: int
     excessive: bool
+
+
+class LowestMemory:
+    """Follows the lowest anonymous memory of each process between two samples.
+
+    A busy speaker's memory rises by about 1 MB between two trims of its heap. So a single reading depends more on its
+    moment than on any growth.
+    """
+
+    def __init__(self) -> None:
+        self._bytes: dict[int, float] = {}
+
+    async def follow(self) -> Never:
+        """Keep reading the memory of the processes that `take` was asked for."""
+        while True:
+            await anyio.sleep(_READING_S)
+            self.read()
+
+    def read(self) -> None:
+        """Read the memory of these processes once."""
+        for pid, lowest in self._bytes.items():
+            # The next sample reports a process that has ended.
+            with contextlib.suppress(OSError):
+                self._bytes[pid] = min(lowest, _anonymous_bytes(pid))
+
+    def take(self, pid: int) -> int:
+        """The lowest reading since the last call, in bytes. Raises OSError if the process has ended."""
+        lowest = min(_anonymous_bytes(pid), self._bytes.get(pid, math.inf))
+        self._bytes[pid] = math.inf
+        return int(lowest)
+
+
+def _anonymous_bytes(pid: int) -> int:
+    found = re.search(r"RssAnon:\s+(\d+)", Path(f"/proc/{pid}/status").read_text(encoding="utf-8"))
+    if found is None:
+        raise ProcessLookupError(f"the process {pid} has ended")
+    return int(found[1]) * 1024
 
 
 class _JournalPart(msgspec.Struct):
@@ -80,24 +121,24 @@ async def _controller_stands_by(site: Site) -> bool:
     return not any(pod["metadata"]["name"] == leader and pod["spec"]["nodeName"] == SPARED for pod in pods)
 
 
-def _usage(pids: Sequence[int]) -> Usage:
-    statuses = "".join(Path(f"/proc/{pid}/status").read_text(encoding="utf-8") for pid in pids)
-    memory = sum(map(int, re.findall(r"RssAnon:\s+(\d+)", statuses))) * 1024
+def _usage(pids: Sequence[int], lowest: LowestMemory) -> Usage:
+    memory = sum(map(lowest.take, pids))
     return Usage(pids[0], memory // 1000, sum(len(os.listdir(f"/proc/{pid}/fd")) for pid in pids))
 
 
-async def sample(site: Site, at: float) -> Sample:
+async def sample(site: Site, at: float, lowest: LowestMemory) -> Sample:
     """Measure both programs. Raises LabError, ClusterError or OSError if one does not run."""
     children = [
         pid for role, pid in processes.on_node(site.lab, SPARED).items() if role in processes.CHILDREN
     ]
     speaker = msgspec.structs.replace(
-        _usage([processes.find(site.lab, SPARED, "speaker"), *children]),
+        _usage([processes.find(site.lab, SPARED, "speaker"), *children], lowest),
         journal_kb=await _journal_bytes(site) // 1000,
         rules=(await rules.read(site, SPARED)).rules,
     )
     controller = msgspec.structs.replace(
-        _usage([processes.find(site.lab, SPARED, "controller")]), standby=await _controller_stands_by(site)
+        _usage([processes.find(site.lab, SPARED, "controller")], lowest),
+        standby=await _controller_stands_by(site),
     )
     return Sample(at, {"speaker": speaker, "controller": controller}, site.routed)
 

@@ -1,5 +1,8 @@
 """The soak's schedules, and its verdicts on growth, logs and rules. tests/kube/test_soak.py plays rounds."""
 
+import mmap
+import os
+
 import msgspec
 import pytest
 
@@ -115,6 +118,17 @@ def test_growth(usage_at, expected):
 def test_a_run_of_one_round_has_no_verdict_on_growth():
     assert not list(growth.in_second_half([Sample(30, {"speaker": Usage(1, 1, 1)})]))
     assert not list(growth.in_second_half([]))
+
+
+def test_memory_counts_only_if_it_has_stayed_since_the_last_sample():
+    size = 50_000_000
+    lowest = growth.LowestMemory()
+    before = lowest.take(os.getpid())
+    lowest.read()
+    with mmap.mmap(-1, size, flags=mmap.MAP_PRIVATE | mmap.MAP_POPULATE):
+        assert lowest.take(os.getpid()) < before + size / 2
+        lowest.read()
+        assert lowest.take(os.getpid()) > before + size / 2
 
 
 def test_a_restart_is_noticed():
