@@ -28,6 +28,7 @@ _BY_WAITING: Final = {
     UNSCHEDULABLE: Start.UNSCHEDULABLE,
 }
 _SECRET_MISSING: Final = re.compile(r'secret "([a-z0-9.-]{1,253})" not found')
+_UID: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _POD_SECURITY: Final = re.compile(r'violates PodSecurity "[\w:.]{1,40}"')
 
 
@@ -45,8 +46,11 @@ class StartEvent(Object, frozen=True):
 
     @property
     def failure(self) -> str:
-        """The message, if the Event says that a Pod cannot be created or its volumes not be mounted. Else empty."""
-        return self.message if self.reason in ("FailedCreate", "FailedMount") else ""
+        """The message, if the Event says that a Pod cannot be created or its volumes not be mounted. Else empty.
+
+        The kubelet's paths have the Pod's UID. It is left out, because it is the login of the Pod's HTTP port.
+        """
+        return _UID.sub("UID", self.message) if self.reason in ("FailedCreate", "FailedMount") else ""
 
 
 class StartFault(NamedTuple):

@@ -144,3 +144,9 @@ def test_doctor_tells_a_wrong_selector_from_a_scale_to_zero(deployments, why):
         finding for finding in findings(replace(known, inspection=inspection)) if finding.id == "NoEndpoints"
     )
     assert (found.severity, found.cause.endswith(why)) == ("note", True)
+
+
+def test_the_kubelets_message_does_not_give_the_pods_login_away():
+    path = "/var/lib/kubelet/pods/{}/volumes: no space left on device"
+    event = StartEvent(reason="FailedMount", message=path.format("0b1c2d3e-1111-2222-3333-444455556666"))
+    assert event.failure == path.format("UID")
