@@ -15,6 +15,7 @@ from vipring.cli import app
 from vipring.doctor.gather import LOG_LINES, gather
 from vipring.doctor.sharingkeys import objects_without_keys
 from vipring.health import bundle
+from vipring.health.collecting.collect import Collector
 from vipring.health.collecting.objects import service_facts
 from vipring.health.snapshot import PodFacts, Snapshot, Speaker
 from vipring.history.journals import Journals
@@ -244,6 +245,22 @@ def test_sharing_keys_become_numbers_that_are_equal_for_equal_keys(tmp_path):
         ["(hidden value 1)"],
     ]
     assert [service.sharing for service in report.snapshot.services] == ["group 1", "group 1", "group 2", ""]
+
+
+@pytest.mark.system
+def test_the_bundle_of_a_failed_run_has_no_hash_of_a_sharing_key(tmp_path, monkeypatch):
+    metadata = {"namespace": "shop", "name": "a", "annotations": {"metallb.io/allow-shared-ip": SECRET}}
+    facts = service_facts(msgspec.convert({"metadata": metadata}, DetailedService))
+
+    async def half_read(*_):
+        return Snapshot(services=(facts,), failure="the Pods cannot be listed")
+
+    monkeypatch.setattr(Collector, "snapshot", half_read)
+    with fake_api(tmp_path) as api:
+        doctor("--kubeconfig", api.kubeconfig, "-n", "metallb-system", "--bundle", tmp_path / "bundle.gz")
+    assert [service.sharing for service in bundle.read_snapshot(tmp_path / "bundle.gz").services] == [
+        "group 1"
+    ]
 
 
 def test_a_sharing_key_is_numbered_in_labels_and_selectors_unless_that_gives_it_away():
