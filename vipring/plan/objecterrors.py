@@ -60,7 +60,7 @@ def mistake(kind: str, tree: Tree) -> str | None:
             )
         return "no kind: every Kubernetes object has one"
     if in_group(tree):
-        return misnamed(kind, tree) or _no_text(tree) or unfilled(kind, tree)
+        return unfilled(kind, tree) or misnamed(kind, tree) or _no_text(tree)
     if not is_read(kind, tree):
         return _misspelt(kind, tree)
     if kind == "ConfigMap" and (stray := _beside_data(tree)) is not None:

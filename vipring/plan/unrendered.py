@@ -2,6 +2,7 @@
 
 import re
 from collections.abc import Iterator
+from itertools import chain
 from typing import Final
 
 from cluster.annotations import ADDRESS_ANNOTATIONS, POOL_ANNOTATIONS
@@ -38,11 +39,12 @@ def has_encrypted_kind(kind: str) -> bool:
 
 
 def unfilled(kind: str, tree: Tree) -> str | None:
-    """Return an error if a Service's request, or the spec of a metallb.io resource, has a template's placeholder."""
+    """Return an error if a name, a Service's request, or a metallb.io resource's spec has a template's placeholder."""
     if from_cluster(tree):
         return None
+    names = _texts("metadata", {key: part(tree, "metadata").get(key) for key in ("name", "namespace")})
     texts = _requests(tree) if kind == "Service" else _texts("spec", tree.get("spec"))
-    for path, text in texts:
+    for path, text in chain(names, texts):
         if _PLACEHOLDER.search(text):
             return f"{shown(path)}: has a template's placeholder, so render the file first"
     return None

@@ -23,6 +23,16 @@ SOPS = "sops: {version: 3.11.0}\n"
         (POOL + "{% for range in ranges %}\n  - {{ range }}\n{% endfor %}\n", "line 6 belongs to a template"),
         (POOL + "  - {{ .Values.first }}-{{ .Values.last }}\n", "template"),
         (POOL + "  - ${RANGE}\n", "spec.addresses[0]: has a template's placeholder"),
+        (POOL + "    [${RANGE}]\n", "line 6 belongs to a template"),
+        (
+            POOL.replace("{name: lan}", "\n  name: ${NAME}") + "  - 198.18.1.0/24\n",
+            "metadata.name: has a template's",
+        ),
+        (SERVICE.replace("shop", "${TEAM}"), "line 3 belongs to a template"),
+        (
+            SERVICE.replace("shop", "'${TEAM}'") + "spec: {type: LoadBalancer}\n",
+            "metadata.namespace: has a template's",
+        ),
         (POOL + '  - "{{ range }}"\n', "spec.addresses[0]: has a template's placeholder"),
         (
             SERVICE + "spec: {type: LoadBalancer, loadBalancerIP: '${IP}'}",
