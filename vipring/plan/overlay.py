@@ -44,7 +44,7 @@ def plan_overlay(present: Objects, changed: Objects, plan: Callable[[Objects], P
     _store_last_valid(before, changed)
     after = plan(changed)
     # A rejected ConfigMap changes nothing, because running processes keep the last valid one.
-    after.changes = [] if _is_rejected(after) else list(_changes(before, after))
+    after.changes = [] if after.rejected else list(_changes(before, after))
     # An address that was already unannounced before the overlay is only a warning.
     known = set(before.unannounced or ())
     lines = after.unannounced or ()
@@ -53,18 +53,13 @@ def plan_overlay(present: Objects, changed: Objects, plan: Callable[[Objects], P
     if after.bgp_refused:
         after.remarks += [f"once the speakers restart, {line}" for line in new]
     after.unannounced = new if new and not after.bgp_refused else msgspec.UNSET
-    unknown = _is_rejected(before) or before.bgp_refused
+    unknown = before.rejected or before.bgp_refused
     if unknown and not (after.refused or after.bgp_refused):
         after.remarks.append(
             "the present configuration is refused, and no object shows the last good one: "
             "what runs may differ from BEFORE"
         )
     return after
-
-
-def _is_rejected(result: PlanResult) -> bool:
-    """Whether nothing of the configuration applies. An invalid resource affects only itself."""
-    return result.refused and result.source == "configmap"
 
 
 def _store_last_valid(before: PlanResult, changed: Objects) -> None:

@@ -67,8 +67,10 @@ def _changes(console: Console, changes: Sequence[Change], result: PlanResult) ->
         rows.add_row(each.what, each.of, some(each.before, ",") or "-", some(each.after, ",") or "-", why)
     if changes:
         print_table(console, rows)
-    elif result.refused:
+    elif result.rejected:
         say(console, "this configuration would be refused")
+    elif result.refused:
+        say(console, "no address, owner or route would change until the invalid objects are corrected")
     else:
         say(console, "no address, owner or route would change")
 

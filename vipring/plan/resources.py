@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 import msgspec
 
+from cluster.address import Address
 from cluster.config.labelindex import LabelIndex
 from cluster.config.reading import no_pool
 from cluster.config.resources import lastvalid
@@ -15,7 +16,7 @@ from cluster.config.resources.whole import Finding
 from cluster.config.sources import Reading, Sources
 from cluster.objects import Namespace, ObjectMeta
 from cluster.services.nearmisses import near_misses
-from cluster.text import few, shown
+from cluster.text import shown
 from vipring.plan.configmap import Chosen
 from vipring.plan.objectfiles import Objects
 from vipring.plan.resourcefiles import Filed
@@ -33,6 +34,8 @@ class Configured(NamedTuple):
     remarks: list[str]
     snapshot: lastvalid.LastValid | None
     lb_class: str
+    held: tuple[Address, ...]
+    """The addresses that keep their former pool or advertisement while another one is invalid."""
 
 
 def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class: str) -> Configured:
@@ -92,14 +95,12 @@ def configured(objects: Objects, chosen: Chosen, namespace: str | None, lb_class
         remarks += (effect.line for effect in verdict.effects)
     if fallback.holding and fallback.stored_error:
         remarks.append(f"the stored last valid pools cannot be used: {fallback.stored_error}")
-    elif fallback.holding and fallback.former:
-        held = few(sorted(map(str, fallback.former)))
-        remarks.append(f"{held}: announced as before only while a pool or an advertisement is invalid")
     if reading.unused:
         remarks.append(reading.unused)
     if reading.source == "resources" and not errors:
         remarks += _unmatched(objects, list(files.values()))
-    return Configured(reading, home, errors, remarks, fallback.snapshot, lb_class)
+    held = tuple(fallback.former) if fallback.holding else ()
+    return Configured(reading, home, errors, remarks, fallback.snapshot, lb_class, held)
 
 
 def _replay_deleted_pools(sources: Sources, deleted: Iterable[Filed]) -> None:

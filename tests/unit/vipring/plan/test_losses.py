@@ -25,6 +25,21 @@ def test_a_shortened_range_is_an_error_only_if_it_takes_an_address(run):
     assert run("plan --json", PRESENT, [pool(name="lan", addresses="198.18.1.0/29")])["changes"] == []
 
 
+def test_an_invalid_pool_only_postpones_a_loss(run):
+    present = [*PRESENT, pool(name="typo", addresses="198.18.3.9-198.18.3.1")]
+    said = run("plan --delete ipaddresspool/lan", present, code=1)
+    assert said.startswith("no address, owner or route would change until the invalid objects are corrected")
+    assert f"{FIRST} of default/web: announced as before only while" in said
+
+
+def test_an_invalid_advertisement_hides_no_loss(run):
+    invalid = l2("nodeSelectors: [{matchExpressions: [{key: rack, operator: in}]}]", name="typo")
+    planned = run("plan --json --delete ipaddresspool/lan", [*PRESENT, invalid], code=1)
+    assert addresses(planned) == [([FIRST], ["198.18.2.0"])]
+    assert any(error.startswith(LOSS) for error in planned["errors"])
+    assert not any("announced as before" in remark for remark in planned["remarks"])
+
+
 @pytest.mark.parametrize("kind", ["ipaddresspool", "IPAddressPool", "ipaddresspools.metallb.io"])
 def test_a_deleted_pool_is_previewed(run, kind):
     planned = run(f"plan --json --delete {kind}/lan", PRESENT, code=1)

@@ -123,7 +123,7 @@ def test_an_overlay_with_a_typo_in_the_successor_of_a_pool_keeps_its_routes(run)
     present = [*CLUSTER, pool(), peer(), bgp("ipAddressPools: [a]")]
     found = run("plan --json", present, [pool(name="b"), bgp("ipAddressPools: [b]")], code=1)
     assert (found["changes"], list(found["routes"])) == ([], ["na", "nb"])
-    assert any(line.startswith("198.18.1.0: announced as before") for line in found["remarks"])
+    assert any(line.startswith("198.18.1.0 of default/web: announced as before") for line in found["remarks"])
 
 
 def test_an_overlay_that_mends_says_that_the_present_is_unknown(run):
@@ -202,9 +202,9 @@ def test_an_overlay_says_what_would_change(run, overlay, code, changes):
     assert [
         tuple(each.values()) for each in run("plan --json", present, [overlay], code)["changes"]
     ] == changes
-    assert run("plan", present, [overlay], code).startswith(
-        "CHANGE" if changes else "this configuration would be refused" if code else "no address"
-    )
+    first = run("plan", present, [overlay], code).splitlines()[0]
+    assert first.startswith("CHANGE" if changes else "no address")
+    assert first.endswith("until the invalid objects are corrected") == (bool(code) and not changes)
 
 
 @pytest.mark.parametrize("command", ["plan", "plan --json"])
