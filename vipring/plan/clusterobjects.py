@@ -37,8 +37,8 @@ async def cluster_document(client: ApiClient, namespace: str) -> tuple[str, str]
     return _document(items)
 
 
-async def selected_pods(client: ApiClient, services: Iterable[Service]) -> tuple[str, str]:
-    """Fetch the Pods in these Services' namespaces, as far as that is allowed, and return those that they select.
+async def selected_pods(client: ApiClient, services: Iterable[Service]) -> tuple[tuple[str, str], list[str]]:
+    """Return the Pods that these Services select, and the namespaces in which listing Pods is not allowed.
 
     Raises ClusterError.
     """
@@ -46,16 +46,20 @@ async def selected_pods(client: ApiClient, services: Iterable[Service]) -> tuple
     for service in services:
         selectors.setdefault(service.metadata.namespace, []).append(service.spec.selector or {})
     items: list[Tree] = []
+    forbidden = []
     for namespace, wanted in selectors.items():
         if not is_subdomain(namespace):
             continue
         ref = Ref("Pod", namespace)
         listed = await if_allowed(client.list(ref.path, Tree, limit=_PAGE))
-        for pod in ref.typed(listed[0]) if listed is not None else ():
+        if listed is None:
+            forbidden.append(namespace)
+            continue
+        for pod in ref.typed(listed[0]):
             labels = at(pod, "metadata", "labels").items()
             if any(selector.items() <= labels for selector in wanted):
                 items.append(pod)
-    return _document(items)
+    return _document(items), forbidden
 
 
 def _document(items: list[Tree]) -> tuple[str, str]:

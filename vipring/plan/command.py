@@ -17,7 +17,7 @@ import yaml
 from cluster.api.client import ApiClient
 from cluster.config.configmap import config_of
 from cluster.errors import ConfigError
-from cluster.text import shown
+from cluster.text import few, shown
 from cluster.yamlfiles import FileDumper
 from election.order import Order
 from vipring.health.catalog import Finding
@@ -193,7 +193,7 @@ def plan(
 
     Exit 1 when an object or the configuration is rejected, or a Service gets no address or loses one. If Nodes and
     endpoints are known, also exit 1 when no node announces an address. With --overlay or --delete, an unannounced
-    address is an error only if the change causes it. Exit 2 if --live needs the speakers' answers, and gets none.
+    address is an error only if the change causes it. Exit 2 if --live cannot read the speakers or Pods that it needs.
     """
     changes = _read(overlay)
     where, namespace = _cluster(kubeconfig, context, namespace) if live else (None, namespace)
@@ -201,8 +201,7 @@ def plan(
     alive = [name.strip() for name in members.split(",") if name.strip()] if members is not None else None
     objects = load(documents)
     changed = _changed(documents, changes, delete or ()) if changes or delete else None
-    if where:
-        _add_selected_pods(where, objects, changed)
+    forbidden = _add_selected_pods(where, objects, changed) if where else []
     if alive is None and not objects.nodes:
         typer.echo("no Node in the files: give some, or name the nodes with --members", err=True)
     planned = partial(
@@ -251,6 +250,11 @@ def plan(
             shown(f"cannot tell whether every address is announced without the speakers: {unasked[0]}", 1000),
             2,
         )
+    if forbidden:
+        fail(
+            f"cannot tell whether new Services are announced without the right to list pods in {few(forbidden)}",
+            2,
+        )
 
 
 def _changed(
@@ -266,14 +270,20 @@ def _changed(
     return changed
 
 
-def _add_selected_pods(where: Where, present: Objects, changed: Objects | None) -> None:
-    """Add the cluster's Pods from which new Services would get their endpoints."""
+def _add_selected_pods(where: Where, present: Objects, changed: Objects | None) -> list[str]:
+    """Add the cluster's Pods from which new Services would get their endpoints.
+
+    Returns the namespaces in which the user may not list them.
+    """
     states = [present] if changed is None else [present, changed]
     services = [service for objects in states for service in objects.new_services()]
-    if services:
-        pods = load([_ask(lambda client, _: selected_pods(client, services), where)]).pods
-        for objects in states:
-            objects.pods = pods | objects.pods
+    if not services:
+        return []
+    document, forbidden = _ask(lambda client, _: selected_pods(client, services), where)
+    pods = load([document]).pods
+    for objects in states:
+        objects.pods = pods | objects.pods
+    return forbidden
 
 
 def _observe(

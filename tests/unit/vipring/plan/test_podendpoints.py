@@ -1,9 +1,15 @@
 """A Service that does not exist yet gets its endpoints from the Pods that it selects."""
 
+import json
+
 import pytest
+import yaml
+from typer.testing import CliRunner
 
 from tests.resources import bgp, peer, pool
+from tests.unit.vipring.fakeapi import fake_api
 from tests.unit.vipring.plan.twonodes import CLUSTER
+from vipring.cli import app
 
 NEW = {
     "apiVersion": "v1",
@@ -33,3 +39,16 @@ def test_the_routes_of_a_new_service_are_previewed(run):
 def test_only_its_own_ready_pods_count(run, other):
     planned = run("plan --json", [*CLUSTER, pool(), bgp(), peer(), other], [NEW])
     assert planned["allocations"]["shop/new"]["problem"] == "noReadyEndpoint"
+
+
+@pytest.mark.system
+@pytest.mark.parametrize(("answer", "code"), [({"items": [pod()]}, 0), (403, 2)])
+def test_live_does_not_pass_without_the_right_to_list_them(tmp_path, monkeypatch, answer, code):
+    async def document(*_):
+        return "cluster", yaml.safe_dump_all([*CLUSTER, pool(), bgp(), peer()])
+
+    monkeypatch.setattr("vipring.plan.command.cluster_document", document)
+    with fake_api(tmp_path, objects={"/api/v1/namespaces/shop/pods": answer}) as api:
+        words = ["plan", "--live", "--kubeconfig", api.kubeconfig, "--overlay", "-"]
+        said = CliRunner().invoke(app, words, input=json.dumps(NEW))
+    assert (said.exit_code, "the right to list pods in shop" in said.stderr) == (code, bool(code))
