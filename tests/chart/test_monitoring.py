@@ -138,8 +138,14 @@ def test_a_death_keeps_its_quick_group_and_no_group_is_empty(helm: Helm) -> None
 
 
 def test_an_enabled_reporter_is_expected_also_without_resets(helm: Helm) -> None:
-    found = rules_of(helm.render(with_rules() | {"reporter": {"enabled": True}}))
+    values = with_rules() | {"reporter": {"enabled": True}}
+    values["prometheus"]["dashboard"] = {"enabled": True}
+    rendered = helm.render(values)
+    found = rules_of(rendered)
     assert found["VipringNoReporter"]["expr"].startswith("group by (namespace) (vipring_speaker_ready{job=~")
+    panels = json.loads(rendered["ConfigMap/metallb-dashboard"]["data"]["vipring.json"])["panels"]
+    (tile,) = (panel for panel in panels if panel["title"] == "Running reporters")
+    assert tile["targets"][0]["expr"].endswith('or 0 * max(vipring_speaker_ready{namespace=~"$namespace"})')
 
 
 def test_the_values_change_the_rules(helm: Helm) -> None:

@@ -242,7 +242,7 @@ CASES = {
         {
             "MetalLBStaleConfig": (
                 {},
-                "Pods that do not use the stored configuration: 13. `vipring plan --live` shows why.",
+                "Pods that have found the mistake: 13. `vipring plan --live` shows why.",
             )
         },
     ),

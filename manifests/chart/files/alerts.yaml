@@ -15,8 +15,8 @@ groups:
     for: 1m
     labels: {severity: warning, finding: ConfigRefused}
     annotations:
-      summary: The stored configuration is not in use.
-      description: "Pods that do not use the stored configuration: {{ $value }}. `vipring plan --live` shows why."
+      summary: The configuration has a mistake, so it is not in use as written.
+      description: "Pods that have found the mistake: {{ $value }}. `vipring plan --live` shows why."
       runbook: vipring help ConfigRefused
   # A speaker that has started without the API server cannot know of its maintenance, so another one's report counts.
   - alert: MetalLBConfigNotLoaded

@@ -246,12 +246,13 @@ def test_a_reporter_has_30_seconds_to_become_ready():
     ("capacity", "used", "expected"),
     [
         (9, 9, []),
-        (10, 9, []),
-        (10, 10, note("PoolAlmostFull", "pool default")),
-        (100, 91, note("PoolAlmostFull", "pool default")),
+        (10, 7, []),
+        (10, 8, note("PoolAlmostFull", "pool default")),
+        (100, 75, []),
+        (100, 76, note("PoolAlmostFull", "pool default")),
     ],
 )
-def test_a_pool_of_ten_addresses_or_more_is_almost_full_beyond_nine_tenths(capacity, used, expected):
+def test_a_pool_of_ten_addresses_or_more_is_almost_full_beyond_three_quarters(capacity, used, expected):
     assert found(leader(pools=(PoolStatus("default", capacity, used, used),))) == expected
 
 
