@@ -9,10 +9,10 @@ from cluster.yamlbounds import MAX_DEPTH, BoundError
 
 _NO_TEXT: Final = re.compile(r"[^\t\n\r -~\x85\xa0-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 """Matches the characters that YAML 1.1 forbids in a stream (section 5.1)."""
-_DIRECTIVE: Final = re.compile(r"\s*(?:- +|[^#\s]+: +)*(?:\{[{%]|[\[{][^#$]*\$\{)")
+_DIRECTIVE: Final = re.compile(r"""\s*(?:- +|[^#\s]+: +)*(?:\{[{%]|[\[{][^#$"']{0,200}\$\{)""")
 """Matches a line of a Helm or Jinja template whose value, or whose whole content, is a directive.
 
-It also matches a variable of Flux or envsubst between brackets or braces, where YAML allows no further brace.
+It also matches an unquoted variable of Flux or envsubst between brackets or braces, where YAML allows no further brace.
 """
 PLAIN_KEY: Final = "a key must be plain text"
 NEEDS_QUOTES: Final = {

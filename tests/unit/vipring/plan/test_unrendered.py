@@ -58,8 +58,11 @@ def test_what_a_plan_does_not_need_may_be_encrypted_or_look_like_a_template(text
     assert load([("x", text)]).errors == []
 
 
-def test_a_mistake_elsewhere_is_not_blamed_on_braces():
-    (error,) = load([("x", "kind: Rule\ntext: |\n  {{ $labels }}\nspec:\n  a: 1\n  b: 2\n c: 3\n")]).errors
+@pytest.mark.parametrize(
+    "text", ["kind: Rule\ntext: |\n  {{ $labels }}\nspec:\n  a: 1\n  b: 2\n c: 3\n", 'a: ["${X}"]\n\tb: 2\n']
+)
+def test_a_mistake_elsewhere_is_not_blamed_on_braces(text):
+    (error,) = load([("x", text)]).errors
     assert "template" not in error
 
 
