@@ -83,9 +83,8 @@ async def examine(where: Where, wanted: Wanted, progress: Progress) -> tuple[Sna
     async with collector(where) as opened:
         snapshot = await opened.snapshot(progress)
         if snapshot.failure:
-            return snapshot, await gather(
-                opened.client, snapshot, Journals(), progress
-            ) if wanted.bundle else None
+            report = await gather(opened.client, snapshot, Journals(), progress) if wanted.bundle else None
+            return snapshot, report
         progress("reading the cluster's objects")
         seen = await inspect(
             opened.client, snapshot, opened.pods, before_install=wanted.pre, api_address=wanted.api_address
