@@ -92,6 +92,7 @@ class FastLane:
             "open questions": len(self._probes),
             "silences": len(self._timeouts),
             "members heard": len(self._quorum.heard),
+            "join times": len(self._quorum.joined),
             "members asked after": len(self._healing),
             "direct messages": len(self._direct),
         }
@@ -106,8 +107,10 @@ class FastLane:
             self._healing.release_endpoint(member.endpoint, name)
         if member.state.present and is_ours(member.meta):
             self._plain.remove(name)
-            self._handle_return(member, now)
+            was_alive = self._handle_return(member, now)
             if name not in self._circle:
+                if not was_alive:
+                    self._quorum.joined[name] = now
                 self._circle.add(name)
                 self.monitor.circle_changed()
             self._begin(now)
@@ -120,6 +123,7 @@ class FastLane:
         if name in self._circle:
             self._circle.remove(name)
             self._quorum.heard.pop(name, None)
+            self._quorum.joined.pop(name, None)
             watched = self.monitor.remove(name)
         if member.state is not MemberState.DEAD:
             self._healing.remove(name)
@@ -256,11 +260,14 @@ class FastLane:
         circle = self._circle if len(self._circle) > 1 else self._plain
         return self._me.name in islice(circle.after(name), WATCHERS)
 
-    def _handle_return(self, member: Member, now: float) -> None:
-        """Stop pinging a dead member that is alive again, and record a false positive unless it has restarted."""
+    def _handle_return(self, member: Member, now: float) -> bool:
+        """Stop pinging a dead member that is alive again. Unless it has restarted, record a false positive.
+
+        Return whether it was one.
+        """
         dead = self._healing.remove(member.name)
         if dead is None:
-            return
+            return False
         before, after = Meta.decode(dead[1]), Meta.decode(member.meta)
         # The member has restarted if its instance ID has changed, or if it ran another program than vipring when it
         # died (`before` is None).
@@ -268,3 +275,4 @@ class FastLane:
         if not restarted:
             self._context.counters.false_deaths += 1
             self._timeouts.record_refutation(member.name, now)
+        return not restarted

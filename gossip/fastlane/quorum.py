@@ -39,7 +39,7 @@ class Quorum:
     """Accuses silent members of having failed, and declares one dead when enough of its monitors agree.
 
     The class `Monitor` keeps two attributes up to date: `heard`, the latest contact with each member, and `link`, the
-    replies which show that this node's own link works. Times are monotonic seconds.
+    replies which show that this node's own link works. `FastLane` keeps `joined`. Times are monotonic seconds.
     """
 
     def __init__(
@@ -57,6 +57,8 @@ class Quorum:
     ) -> None:
         self.heard: Final[dict[str, float]] = {}
         """When each vipring member last answered or pinged this node, ordered from oldest to newest."""
+        self.joined: Final[dict[str, float]] = {}
+        """When each vipring member joined, unless it returned from a false failure declaration."""
         self.link: Final = LinkProof()
         self._config = config
         self._context = context
@@ -171,9 +173,17 @@ class Quorum:
         """Whether a member has answered or pinged this node within the last three heartbeat intervals."""
         return now - self.heard.get(name, float("-inf")) <= _FRESH_INTERVALS * self._config.pace_s
 
+    def _has_witnessed(self, voter: str, watch: Watch) -> bool:
+        """Whether a voter was in the ring when the silent member last answered.
+
+        The quorum does not wait for a later one, which has never heard the member, and needs a second to accuse it.
+        """
+        return watch.heard_at is None or self.joined.get(voter, float("-inf")) <= watch.heard_at
+
     def _conclude(self, watch: Watch, voters: list[Member], now: float) -> None:
         agreeing = 1 + watch.accusers_since(now - _ACCUSATION_INTERVALS * self._config.pace_s)
-        if agreeing < min(self._config.agreement, 1 + len(voters)):
+        witnesses = sum(self._has_witnessed(voter.name, watch) for voter in voters)
+        if agreeing < min(self._config.agreement, 1 + witnesses):
             return
         member = self._membership.members[watch.name]
         self._context.counters.verdicts += 1

@@ -78,6 +78,7 @@ def _of_lane(lane: FastLaneConfig, others: int) -> dict[str, int]:
         "open questions": rounds * 5 * watches + round(4 * _ANSWERS_TAKEN_S + 1) * healed,
         "silences": min(256, others),
         "members heard": others,
+        "join times": others,
         "members asked after": healed,
         # Each failure declaration or refutation is sent four times within ten heartbeat intervals.
         "direct messages": 4 * (others + 2),

@@ -104,6 +104,25 @@ def test_a_member_and_two_of_its_watchers_die_at_once(seed: int) -> None:
         assert crash(simulation, names, [watched, next(watchers), next(watchers)], 10.0) <= 1.0
 
 
+@pytest.mark.parametrize("after_s", [0.05, 0.15, 0.25])
+def test_a_member_that_starts_after_a_death_does_not_delay_the_verdict(seed: int, after_s: float) -> None:
+    def seconds_to_verdict(*, restart: bool) -> float:
+        simulation, _ = ring(3, seed, loss=0.0)
+        simulation.leave("n2")
+        simulation.run(0.5)
+        simulation.kill("n2")
+        simulation.run(1.0)
+        simulation.crash("n0")
+        died = simulation.elapsed
+        simulation.run(after_s)
+        if restart:
+            simulation.launch("n2", join=["n1"])
+        assert simulation.run_until(lambda: dead(simulation) == {"n0"}, within_s=5.0)
+        return simulation.elapsed - died
+
+    assert seconds_to_verdict(restart=True) <= seconds_to_verdict(restart=False) + 0.02
+
+
 def test_alone_on_a_wire_where_nothing_proves_the_own_link_nobody_accuses_fast(seed: int) -> None:
     simulation, names = ring(2, seed, gateway=False)
     assert crash(simulation, names, ["n1"], 10.0) > CONFIRMED_S, "ordinary probing decides"

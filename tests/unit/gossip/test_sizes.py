@@ -75,7 +75,7 @@ ACTS: list[tuple[Callable[[Bench], object], dict[str, int]]] = [
     (silent, {"watches": 1}),
     (expanding, {"expansions": 1, "streams in": 1}),
     (silent_for_a_while, {"silences": 1}),
-    (given_up, {"members asked after": 1, "watches": -1, "members heard": -1}),
+    (given_up, {"members asked after": 1, "watches": -1, "members heard": -1, "join times": -1}),
     (lambda bench: bench.hear(Suspect(1, "me", "b")), {"direct messages": 3}),
 ]
 
@@ -108,6 +108,7 @@ def test_without_the_lane_its_counts_are_not_there() -> None:
         "open questions",
         "silences",
         "members heard",
+        "join times",
         "members asked after",
         "direct messages",
     }
