@@ -14,30 +14,30 @@ import msgspec
 import typer
 import yaml
 
-from cluster.api.client import ApiClient
 from cluster.config.configmap import config_of
 from cluster.errors import ConfigError
 from cluster.text import few, shown
 from cluster.yamlfiles import FileDumper
 from election.order import Order
 from vipring.health.catalog import Finding
-from vipring.health.collecting.collect import answers, collect
-from vipring.health.render import show_finding
-from vipring.health.snapshot import Snapshot
-from vipring.health.subjects import about_configuration
-from vipring.kube.client import SourceError, Where
-from vipring.kube.installation import locate
 from vipring.manifests import NAMESPACE
 from vipring.plan import render
-from vipring.plan.clusterobjects import cluster_document, has_crds, selected_pods
 from vipring.plan.configmap import CONFIG_NAME, chosen_config
-from vipring.plan.convert import converted
 from vipring.plan.installation import installed
 from vipring.plan.objectfiles import Objects, load, text_of
-from vipring.plan.overlay import plan_overlay
 from vipring.plan.planner import plan as work_out
 from vipring.plan.unannounced import Observed, observed
 from vipring.terminal import Context, Json, Kubeconfig, console, examples, fail, print_json, tell
+lazy from cluster.api.client import ApiClient
+lazy from vipring.health.collecting.collect import answers, collect
+lazy from vipring.health.render import show_finding
+lazy from vipring.health.snapshot import Snapshot
+lazy from vipring.health.subjects import about_configuration
+lazy from vipring.kube.client import SourceError, Where
+lazy from vipring.kube.installation import locate
+lazy from vipring.plan.clusterobjects import cluster_document, has_crds, selected_pods
+lazy from vipring.plan.convert import converted
+lazy from vipring.plan.overlay import plan_overlay
 
 _MIB: Final = 2**20
 MOST_BYTES: Final = 512 * _MIB
@@ -104,7 +104,7 @@ class OrderName(StrEnum):
 
 @contextmanager
 def _without_garbage_collector() -> Iterator[None]:
-    """Disable the cyclic garbage collector while the block runs.
+    """Disable the cyclic garbage collector while the block runs, and hide the block's objects from it afterwards.
 
     A plan keeps nearly all objects that it allocates. Scanning them repeatedly costs a sixth of a large plan's time.
     """
@@ -113,6 +113,7 @@ def _without_garbage_collector() -> Iterator[None]:
     try:
         yield
     finally:
+        gc.freeze()
         if enabled:
             gc.enable()
 

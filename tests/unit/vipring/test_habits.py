@@ -248,3 +248,16 @@ def test_only_the_typed_command_is_imported(entry, words, commands):
     assert "doctor" in done.stdout
     assert re.findall(r"\bvipring\.(\w+)\.command\b", done.stderr) == commands
     assert commands or "httpx2" not in done.stderr.split()
+
+
+@pytest.mark.system
+def test_a_plan_from_files_imports_nothing_that_collects_from_a_cluster():
+    script = (
+        "import atexit, sys; atexit.register(lambda: print(*sys.modules, file=sys.stderr))\n"
+        "from vipring.__main__ import main; main()"
+    )
+    command = [sys.executable, "-c", script, "plan", "-f", "-"]
+    node = "kind: Node\nmetadata: {name: n1}"
+    done = subprocess.run(command, input=node, capture_output=True, text=True, check=False)
+    assert "no Service of type LoadBalancer" in done.stdout
+    assert "vipring.health.collecting" not in done.stderr
