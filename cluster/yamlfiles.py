@@ -11,7 +11,8 @@ from yaml.composer import Composer, ComposerError
 from cluster.yamlbounds import BoundError, bounded
 
 _LOADER: Final[type[yaml.SafeLoader]] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-_WITH_COLONS: Final = ("tag:yaml.org,2002:str", re.compile(r"[-+]?[0-9][0-9_]*(?::[0-9]+)+(?:\.[0-9_]*)?$"))
+_STRING: Final = "tag:yaml.org,2002:str"
+_WITH_COLONS: Final = (_STRING, re.compile(r"[-+]?[0-9][0-9_]*(?::[0-9]+)+(?:\.[0-9_]*)?$"))
 """Resolves scalars like the BGP community 64512:50 as strings, as kubectl does, and not as base-60 numbers."""
 _TEXTS: Final = ("tag:yaml.org,2002:timestamp", "tag:yaml.org,2002:value")
 
@@ -27,8 +28,11 @@ class _Values:
     def construct_object(self, node: yaml.Node, deep: bool = False) -> object:
         """Construct a node's value, and raise a YAMLError if it does not fit its tag, as in `!!bool x`.
 
-        PyYAML itself raises various built-in exceptions in that case.
+        PyYAML itself raises various built-in exceptions in that case. An unquoted string, as most nodes are, is its
+        own value, and needs none of PyYAML's bookkeeping.
         """
+        if node.tag == _STRING and isinstance(node, yaml.ScalarNode) and not node.style:
+            return node.value
         try:
             return super().construct_object(node, deep)  # type: ignore[misc]  # defined by the loader class
         except ValueError, LookupError, AttributeError, TypeError:
@@ -125,5 +129,5 @@ def _check_bounds(stream: str | bytes) -> None:
     A syntax error ends the check silently. That is safe, because loading the text then fails at the same place.
     """
     with contextlib.suppress(yaml.reader.ReaderError, yaml.scanner.ScannerError, yaml.parser.ParserError):
-        for _ in bounded(yaml.parse(stream, Loader=_LOADER)):
+        for _ in bounded(iter(_LOADER(stream).get_event, None)):
             pass

@@ -5,7 +5,7 @@ import json
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, cast
 
 import msgspec
 import yaml
@@ -20,6 +20,7 @@ from cluster.objects import (
     Object,
     ObjectMeta,
     Service,
+    ServiceStatus,
 )
 from cluster.text import quoted, shown
 from cluster.yamlbounds import MAX_DEPTH
@@ -308,10 +309,11 @@ class _Loader(FileLoader):
         if node not in self._seen:
             self._seen.add(node)
             keys = set[str]()
-            for key in (key for key, _ in node.value if isinstance(key, yaml.ScalarNode)):
-                if key.value in keys and self._twice is None:
-                    self._twice = _Twice(key.value, key.start_mark.line + 1)
-                keys.add(key.value)
+            for key, _ in node.value:
+                if isinstance(key, yaml.ScalarNode):
+                    if key.value in keys and self._twice is None:
+                        self._twice = _Twice(key.value, key.start_mark.line + 1)
+                    keys.add(key.value)
         super().flatten_mapping(node)
 
     def take_duplicate(self) -> _Twice | None:
@@ -376,9 +378,9 @@ def _put[T: Object](store: dict[str, T], tree: Tree, model: type[T], namespace: 
     metadata = part(tree, "metadata")
     if not metadata.get("name"):
         raise msgspec.ValidationError("metadata.name is missing")
-    whole = {**tree, "metadata": {"namespace": namespace, **metadata}}
-    decoded = msgspec.convert(_as_stored(whole), model)
-    meta = msgspec.convert(_as_stored(whole["metadata"]), ObjectMeta)
+    stored = cast("Tree", _as_stored({**tree, "metadata": {"namespace": namespace, **metadata}}))
+    decoded = msgspec.convert(stored, model)
+    meta = msgspec.convert(stored["metadata"], ObjectMeta)
     store[meta.key] = decoded
     return meta.key
 
@@ -410,7 +412,7 @@ def _as_stored(value: object, *, exact: bool = False) -> object:
 def _ingress_texts(tree: Tree) -> list[str]:
     """The addresses in the status of an object not yet decoded; none if it is malformed."""
     try:
-        ingress = msgspec.convert(_as_stored(tree), Service).status.load_balancer.ingress
+        ingress = msgspec.convert(_as_stored(part(tree, "status")), ServiceStatus).load_balancer.ingress
     except msgspec.ValidationError:
         return []
     return [entry.ip for entry in ingress]
