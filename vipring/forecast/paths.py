@@ -47,17 +47,19 @@ class Paths:
                 self._sites[site.name] = site
             else:
                 self.left_out.append(site.name)
-        passed = dict(self._passed())
+        self._backends_of = {
+            row: [key for key in keys if key in topology.backends] for row, keys in self._passed()
+        }
         self._rows_of: dict[str, set[Key]] = {}
         self._services_of: dict[str, set[str]] = {}
-        for row, keys in passed.items():
-            for key in filter(topology.backends.__contains__, keys):
+        for row, keys in self._backends_of.items():
+            for key in keys:
                 self._rows_of.setdefault(key, set()).add(row)
         for key in self._rows_of:
             for pod in topology.backends[key].endpoints:
                 self._services_of.setdefault(pod.owner, set()).add(key)
         self.risks: dict[Key, list[Risk]] = {}
-        self.risks = self._judged(passed, topology, installation)
+        self.risks = self._judged(self._backends_of, topology, installation)
 
     def after(self, step: Step) -> dict[Key, list[Risk]]:
         """Return the risks that would remain after a step, for the rows that it can change."""
@@ -66,10 +68,11 @@ class Paths:
         if step.workload or step.service:
             keys = self._services_of.get(step.workload, ()) if step.workload else [step.service]
             changed = {key: _changed(topology.backends[key], step) for key in keys}
-            rows = {row for key in keys for row in self._rows_of[key]}
-            return self._judged(
-                rows, replace(topology, backends=topology.backends | changed), have, step.service
-            )
+            affected = (key for key in keys if key == step.service or changed[key] != topology.backends[key])
+            rows = {row for key in affected for row in self._rows_of[key]}
+            # There can be a step for each Service, so a copy of all backends would take quadratic time.
+            needed = {key: topology.backends[key] for row in rows for key in self._backends_of[row]}
+            return self._judged(rows, replace(topology, backends=needed | changed), have, step.service)
         if step == API_SERVERS:
             topology = replace(topology, api_servers=(*topology.api_servers, "", ""))
         elif step == self._steps.reporter and have.kind != "metallb":

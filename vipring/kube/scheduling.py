@@ -85,10 +85,12 @@ class Placement(Object, frozen=True):
         labels = node.metadata.labels
         fields = {"metadata.name": node.metadata.name}
         terms = self.affinity.node_affinity.required_during_scheduling_ignored_during_execution.node_selector_terms
-        return self.node_selector.items() <= labels.items() and any(
+        if not self.node_selector.items() <= labels.items():
+            return False
+        return not terms or any(
             all(requirement.matches(labels) for requirement in term.match_expressions)
             and all(requirement.matches(fields) for requirement in term.match_fields)
-            for term in terms or [NodeTerm()]
+            for term in terms
         )
 
     def obstacles(self, node: PlacedNode) -> list[Taint]:
