@@ -37,17 +37,23 @@ async def gather(
         left_out |= skipped
         left_out |= await run_reads(log_reads, LOG_WAIT_S, progress)
     objects = sorted(map(reduced, reader.objects), key=lambda tree: (tree["kind"], tree["metadata"]["name"]))
+    secrets = secrets_of(reader.objects)
+    # Each form of the data is dropped as soon as the next exists, because a large cluster's take hundreds of megabytes.
+    reader.objects.clear()
     state = msgspec.to_builtins([snapshot_without_keys(_without_logins(snapshot)), journals, left_out])
     names = {*names_in(state), *(tree["metadata"]["name"] for tree in objects)}
-    without = Censor(secrets_of(reader.objects), names)
-    redacted = without(state)
+    without = Censor(secrets, names)
+    state = without(state)
+    snapshot, journals, left_out = msgspec.convert(state, tuple[Snapshot, Journals, dict[str, str]])
+    del state
+    objects = objects_without_keys(objects, names)
     return Bundle(
         written_by=__version__,
-        snapshot=msgspec.convert(redacted[0], Snapshot),
-        journals=msgspec.convert(redacted[1], Journals),
-        objects=without(objects_without_keys(objects, names)),
+        snapshot=snapshot,
+        journals=journals,
+        objects=without(objects),
         logs={name: without(text).splitlines() for name, text in sorted(reader.logs.items())},
-        left_out=dict(sorted(redacted[2].items())),
+        left_out=dict(sorted(left_out.items())),
     )
 
 

@@ -131,12 +131,16 @@ class Censor:
         self._distinct = {*secrets} - ordinary
         either = "|".join(map(re.escape, sorted(ordinary, key=len, reverse=True))) or "(?!)"
         self._labelled = re.compile(rf"""((?i:password|secret|key|token)[\\"']*[:=][ \\"']*)(?:{either})""")
+        self._texts: dict[str, str] = {}
+        """The result for each string so far. A bundle repeats most of its strings many times."""
 
     def __call__(self, value: Any) -> Any:
         """JSON data with the secrets hidden in its strings."""
         if isinstance(value, str):
-            text = redacted(_SHARING_KEY.sub("", value), self._distinct)
-            return _TOKEN.sub(HIDDEN, self._labelled.sub(rf"\1{HIDDEN}", text))
+            if value not in self._texts:
+                text = redacted(_SHARING_KEY.sub("", value), self._distinct)
+                self._texts[value] = _TOKEN.sub(HIDDEN, self._labelled.sub(rf"\1{HIDDEN}", text))
+            return self._texts[value]
         if isinstance(value, dict):
             return {key: self(inner) for key, inner in value.items()}
         return [*map(self, value)] if isinstance(value, list | tuple) else value
@@ -144,8 +148,13 @@ class Censor:
 
 def names_in(value: Any) -> Iterator[str]:
     """Yield all string values without spaces from JSON data, such as names, addresses and states."""
-    if isinstance(value, str) and " " not in value:
-        yield value
-    elif isinstance(value, dict | list | tuple):
-        for inner in value.values() if isinstance(value, dict) else value:
-            yield from names_in(inner)
+    waiting = [value]
+    while waiting:
+        value = waiting.pop()
+        if isinstance(value, str):
+            if " " not in value:
+                yield value
+        elif isinstance(value, dict):
+            waiting += value.values()
+        elif isinstance(value, list | tuple):
+            waiting += value

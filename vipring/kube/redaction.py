@@ -3,6 +3,7 @@
 import json
 import re
 from collections.abc import Collection, Iterable, Iterator
+from functools import lru_cache
 from itertools import pairwise
 from typing import Final
 
@@ -41,24 +42,29 @@ def redacted(text: str, secrets: Collection[str]) -> str:
 
 def _walk(value: object) -> Iterator[str]:
     if isinstance(value, str):
-        if (flag := _FLAG.fullmatch(value)) and _is_secret_flag(flag[1]):
-            yield _unless_path(flag[1], flag[2])
-        else:
-            yield from (_unless_path(name, "".join(forms)) for name, *forms in _IN_TEXT.findall(value))
+        yield from _in_text(value)
     elif isinstance(value, list):
-        yield from (
-            _unless_path(name, word) for name, word in pairwise(map(str, value)) if _is_secret_flag(name)
-        )
+        for name, word in pairwise(value):
+            if isinstance(name, str) and _is_secret_flag(name):
+                yield _unless_path(name, str(word))
         for item in value:
             yield from _walk(item)
     elif isinstance(value, dict):
-        name = str(value.get("name"))
-        if _NAME.search(name):
-            yield _unless_path(name, str(value.get("value") or ""))
-        yield str(value.get("password") or "")
+        if value.get("value") and _NAME.search(name := str(value.get("name"))):
+            yield _unless_path(name, str(value["value"]))
+        if password := value.get("password"):
+            yield str(password)
         for key, inner in value.items():
             found = _walk(_decoded(inner) if key == LAST_APPLIED else inner)
             yield from _resolved(found, value.get("env")) if key in ("command", "args", "env") else found
+
+
+@lru_cache(maxsize=1024)
+def _in_text(text: str) -> tuple[str, ...]:
+    """Return the secrets in one string. The search is slow, and objects of one kind share most of their strings."""
+    if (flag := _FLAG.fullmatch(text)) and _is_secret_flag(flag[1]):
+        return (_unless_path(flag[1], flag[2]),)
+    return tuple(_unless_path(name, "".join(forms)) for name, *forms in _IN_TEXT.findall(text))
 
 
 def _is_secret_flag(word: str) -> bool:
