@@ -33,7 +33,7 @@ class Size(NamedTuple):
 
 
 def manifests(size: Size) -> str:
-    """One layer 2 pool, Nodes and Services, as YAML. Every node is a candidate for every address."""
+    """One layer 2 pool, Nodes and Services, as YAML. Without endpoints, no node is a candidate for an address."""
     resource = f"apiVersion: metallb.io/v1beta1\nmetadata: {{name: all, namespace: {HOME}}}\nkind:"
     service = "spec: {type: LoadBalancer, ports: [{port: 80}]}"
     documents = [
