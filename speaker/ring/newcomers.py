@@ -11,7 +11,7 @@ BEFORE_S: Final = 0.5
 AFTER_S: Final = 0.2
 """How long after a failure declaration a join counts as simultaneous. It covers the successor's ARP or NDP probes."""
 LEFT_OUT_S: Final = 1.0
-"""How long after its join a newcomer stays out of the election. Its relay gives up on a silent node within this time."""
+"""How long after its join a newcomer stays out of the election. Its relay waits less for a silent node."""
 
 
 class Newcomers:
