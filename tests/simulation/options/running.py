@@ -80,6 +80,7 @@ def _share_one_process(patches, rng):
     patches.setattr(asyncio.get_running_loop(), "run_in_executor", lambda _, *call: without_thread(*call))
     patches.setattr(anyio, "open_signal_receiver", lambda *_: nullcontext(CURRENT.get().signals))
     patches.setattr(entry, "_end_on_sigterm", lambda: None)
+    patches.setattr(entry, "make_imports_cheap", lambda: None)
     patches.setattr(entry, "tune_garbage_collector", lambda: None)
     patches.setattr(entry, "_trim_heap", anyio.sleep_forever)
     seeded = SimpleNamespace(Random=lambda: random.Random(rng.random()))

@@ -93,6 +93,27 @@ def test_flags_are_checked_before_anything_heavy_is_imported() -> None:
     )
 
 
+def test_only_the_libraries_import_lazily() -> None:
+    script = """
+import gc, importlib, sys
+from vipring.daemon import imports
+imports.make_imports_cheap()
+for name in ("controller.main", "reporter.main", "speaker.main", "vipring.daemon.server"):
+    importlib.import_module(name)
+imports.tune_garbage_collector()
+assert gc.isenabled()
+for name, module in list(sys.modules.items()):
+    if module and any(type(value).__name__ == "lazy_import" for value in vars(module).values()):
+        print(name.partition(".")[0])
+"""
+    done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
+    lazy = set(done.stdout.split())
+    assert {"httpx2", "prometheus_client", "starlette", "uvicorn"} <= lazy
+    assert lazy.isdisjoint(
+        path.parent.name for path in Path(resident.__file__).parents[2].glob("*/__init__.py")
+    )
+
+
 @pytest.mark.system
 def test_without_the_capability_for_raw_sockets_it_says_so() -> None:
     done = vipring(
@@ -158,6 +179,7 @@ def test_the_controllers_status_is_for_those_whom_the_flag_names(monkeypatch):
         resident, "_run", lambda _program, _host, _port, main, _process: anyio.run(main, live) or 0
     )
     monkeypatch.setattr(resident, "_end_on_sigterm", lambda: None)
+    monkeypatch.setattr(resident, "make_imports_cheap", lambda: None)
     for argv in ([], ["--status-from=198.18.0.11"]):
         assert resident.controller(argv) == 0
     assert shown == [None, (ip_network("198.18.0.11"),)]

@@ -1,0 +1,33 @@
+"""Makes a daemon's imports cheap in CPU time and memory (docs/decisions/138-python-3-15.md)."""
+
+import gc
+import sys
+from typing import Final
+
+_OWN_PACKAGES: Final = frozenset(
+    {"announcer", "cluster", "controller", "election", "gossip", "reporter", "speaker", "vipring"}
+)
+
+
+def make_imports_cheap() -> None:
+    """Make the libraries' own imports lazy (PEP 810), and pause the garbage collector during the start.
+
+    Call it after the child processes are forked, because they would inherit both.
+    """
+    gc.disable()
+    sys.set_lazy_imports_filter(_is_library)
+    sys.set_lazy_imports("all")
+
+
+def tune_garbage_collector() -> None:
+    """Start the garbage collector again, and exempt the imported modules from it, because they live for ever.
+
+    That shortens a full collection, which stalls the event loop for about 50 ms with 5000 Services.
+    """
+    gc.collect()
+    gc.freeze()
+    gc.enable()
+
+
+def _is_library(importer: str | None, *_: object) -> bool:
+    return importer is not None and importer.partition(".")[0] not in _OWN_PACKAGES
