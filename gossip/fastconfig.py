@@ -24,7 +24,10 @@ class FastLaneConfig:
     misses_without_wire: int = 10
     """The consecutive missed heartbeats before a member is accused, if it cannot be probed by ARP or NDP."""
     agreement: int = 2
-    """The quorum: how many monitors must accuse a member before it is declared dead. A lone survivor decides alone."""
+    """The quorum: how many monitors must accuse a member before it is declared dead. A lone survivor decides alone.
+
+    A monitor that has only just joined does not count as a survivor.
+    """
     reclaim_s: float = 5.0
     """How long a vipring member must have been dead before its name is accepted with another IP address.
 

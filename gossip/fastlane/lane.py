@@ -107,9 +107,9 @@ class FastLane:
             self._healing.release_endpoint(member.endpoint, name)
         if member.state.present and is_ours(member.meta):
             self._plain.remove(name)
-            was_alive = self._handle_return(member, now)
+            false_positive = self._handle_return(member, now)
             if name not in self._circle:
-                if not was_alive:
+                if not false_positive:
                     self._quorum.joined[name] = now
                 self._circle.add(name)
                 self.monitor.circle_changed()
@@ -263,7 +263,7 @@ class FastLane:
     def _handle_return(self, member: Member, now: float) -> bool:
         """Stop pinging a dead member that is alive again. Unless it has restarted, record a false positive.
 
-        Return whether it was one.
+        Return True for a false positive.
         """
         dead = self._healing.remove(member.name)
         if dead is None:

@@ -58,7 +58,7 @@ class Quorum:
         self.heard: Final[dict[str, float]] = {}
         """When each vipring member last answered or pinged this node, ordered from oldest to newest."""
         self.joined: Final[dict[str, float]] = {}
-        """When each vipring member joined, unless it returned from a false failure declaration."""
+        """When each vipring member joined, unless this node knows that it was only falsely declared dead."""
         self.link: Final = LinkProof()
         self._config = config
         self._context = context
@@ -173,16 +173,19 @@ class Quorum:
         """Whether a member has answered or pinged this node within the last three heartbeat intervals."""
         return now - self.heard.get(name, float("-inf")) <= _FRESH_INTERVALS * self._config.pace_s
 
-    def _has_witnessed(self, voter: str, watch: Watch) -> bool:
-        """Whether a voter was in the ring when the silent member last answered.
+    def _is_too_new(self, voter: str, watch: Watch, now: float) -> bool:
+        """Whether a voter has joined since the silent member last answered, and cannot have accused it yet.
 
-        The quorum does not wait for a later one, which has never heard the member, and needs a second to accuse it.
+        Such a voter has never heard the member, so it needs `misses_without_wire` heartbeats. The quorum does not wait
+        for it, and is thus the same as before it joined.
         """
-        return watch.heard_at is None or self.joined.get(voter, float("-inf")) <= watch.heard_at
+        joined = self.joined.get(voter, float("-inf"))
+        recent = now - joined < self._config.misses_without_wire * self._config.pace_s
+        return recent and watch.heard_at is not None and joined > watch.heard_at
 
     def _conclude(self, watch: Watch, voters: list[Member], now: float) -> None:
         agreeing = 1 + watch.accusers_since(now - _ACCUSATION_INTERVALS * self._config.pace_s)
-        witnesses = sum(self._has_witnessed(voter.name, watch) for voter in voters)
+        witnesses = sum(not self._is_too_new(voter.name, watch, now) for voter in voters)
         if agreeing < min(self._config.agreement, 1 + witnesses):
             return
         member = self._membership.members[watch.name]

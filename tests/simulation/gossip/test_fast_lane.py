@@ -123,6 +123,29 @@ def test_a_member_that_starts_after_a_death_does_not_delay_the_verdict(seed: int
     assert seconds_to_verdict(restart=True) <= seconds_to_verdict(restart=False) + 0.02
 
 
+def test_restarted_members_soon_count_again_against_a_monitor_whose_path_is_broken(seed: int) -> None:
+    simulation, _ = ring(4, seed, loss=1e-9)
+    broken = {id(simulation.host(name).link) for name in ("n0", "n1")}
+    rng = random.Random(seed)
+    loss = 0.0
+
+    def draw_loss(near, far):
+        ends = {id(near), id(far)}
+        return ends == broken or (id(simulation.host("n0").link) in ends and rng.random() < loss)
+
+    simulation.draw_loss = draw_loss
+    simulation.run(3.0)
+    for name in ("n2", "n3"):
+        simulation.leave(name)
+        simulation.run(0.5)
+        simulation.kill(name)
+        simulation.launch(name, join=["n0", "n1"])
+        simulation.run(3.0)
+    loss = 0.2
+    simulation.run(15.0)
+    assert "n1" not in dead(simulation)
+
+
 def test_alone_on_a_wire_where_nothing_proves_the_own_link_nobody_accuses_fast(seed: int) -> None:
     simulation, names = ring(2, seed, gateway=False)
     assert crash(simulation, names, ["n1"], 10.0) > CONFIRMED_S, "ordinary probing decides"
