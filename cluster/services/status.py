@@ -6,10 +6,10 @@ from typing import Any
 
 import msgspec
 
-from cluster.api.client import ApiClient
 from cluster.api.wire import decoded
 from cluster.errors import ApiError
 from cluster.objects import LoadBalancerIngress, LoadBalancerStatus, Service
+lazy from cluster.api.client import ApiClient
 
 _ATTEMPTS = 5
 _AFTER_PATCH = 2

@@ -1,6 +1,7 @@
 """Makes a daemon's imports cheap in CPU time and memory (docs/decisions/138-python-3-15.md)."""
 
 import gc
+import queue  # noqa: F401 - anyio needs it to renew a rejected token, which must work without a free file descriptor
 import sys
 from typing import Final
 
