@@ -27,12 +27,18 @@ class _Jumping(selectors.DefaultSelector):
         return ready
 
 
+class _Loop(asyncio.SelectorEventLoop):
+    async def shutdown_default_executor(self, timeout: float | None = None) -> None:  # noqa: ASYNC109
+        """Wait without the timeout, because virtual minutes can pass before a thread gets a turn."""
+        await super().shutdown_default_executor()
+
+
 @contextmanager
 def virtual_time() -> Iterator[dict[str, object]]:
     """Give anyio's backend options for one event loop, which alone moves `time.monotonic` meanwhile."""
     selector = _Jumping()
     with patch.object(time, "monotonic", lambda: selector.now):
-        yield {"loop_factory": lambda: asyncio.SelectorEventLoop(selector)}
+        yield {"loop_factory": lambda: _Loop(selector)}
 
 
 def run_virtually(main: Callable[[], Awaitable[None]]) -> None:
