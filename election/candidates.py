@@ -2,6 +2,7 @@
 
 import dataclasses
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from functools import lru_cache
 
 from election.model import EndpointView, Reason, ServiceView
 from election.order import Order
@@ -92,6 +93,27 @@ def address_refusal(
         if reason in found:
             return reason
     return min(found, default=Reason.NO_ENDPOINTS)
+
+
+def refused_alike(
+    nodes: frozenset[str], homes: Collection[str] | None, rule: Rule, services: Sequence[ServiceView]
+) -> Sequence[frozenset[str]]:
+    """Group the nodes that must have the same `address_refusal`, so that it is computed once for each group."""
+    scopes = [service.scope for service in services if service.scope is not None]
+    named = frozenset(homes or ()).union(
+        (endpoint.node or "" for service in services for endpoint in service.endpoints),
+        *(scope.reasons for scope in scopes),
+    )
+    return _split(nodes, named & nodes, rule.nodes or frozenset(), *(scope.nodes for scope in scopes))
+
+
+@lru_cache(maxsize=1)
+def _split(nodes: frozenset[str], single: frozenset[str], *sets: frozenset[str]) -> Sequence[frozenset[str]]:
+    """Split `nodes` into groups that none of `sets` divides. Each `single` node is a group of its own."""
+    groups = [nodes - single]
+    for each in sets:
+        groups = [part for group in groups for part in (group & each, group - each) if part]
+    return (*(frozenset({node}) for node in single), *groups)
 
 
 def _refusal(service: ServiceView, node: str, order: Order) -> Reason:

@@ -10,7 +10,7 @@ from cluster.config.lookup import Lookup
 from cluster.text import few, shown
 from speaker.bgp.plan import BgpPlan, NodeSession, planned_bgp
 from speaker.decide.decider import Decider
-from speaker.decide.diagnosis import Diagnosis, address_problem, parse, pooled_addresses
+from speaker.decide.diagnosis import address_problem, parse, pooled_addresses, service_notes, service_problem
 from speaker.decide.obstacles import obstacle
 from speaker.decide.protocols import BGP, LAYER2
 from speaker.status import ESTABLISHED, SpeakerStatus
@@ -102,10 +102,10 @@ def announced(
     """
     bgp = planned_bgp(decider, seen.down)
     keys = sorted(key for key, each in objects.services.items() if each.spec.type == "LoadBalancer")
-    diagnoses = {key: decider.diagnose(key) for key in keys}
     by_address = {key: _problems(decider, key, bgp.routed, seen) for key in keys}
     problems = {
-        key: diagnoses[key].problem or (next(iter(found.values()), None) if all(found.values()) else None)
+        key: service_problem(decider, key)
+        or (next(iter(found.values()), None) if all(found.values()) else None)
         for key, found in by_address.items()
     }
     lines = (
@@ -114,7 +114,7 @@ def announced(
         else []
     )
     remarks = [
-        *_speakers_warnings(decider, objects, diagnoses, lines),
+        *_speakers_warnings(decider, objects, keys, lines),
         *_in_node_subnets(decider, objects, seen),
         *seen.remarks,
     ]
@@ -126,7 +126,7 @@ def announced(
 
 
 def _speakers_warnings(
-    decider: Decider, objects: Objects, diagnoses: Mapping[str, Diagnosis], reported: Sequence[str]
+    decider: Decider, objects: Objects, keys: Sequence[str], reported: Sequence[str]
 ) -> list[str]:
     """Return the speakers' warnings, worded as in `vipring explain` and Events, except for the lines in `reported`."""
     found = dict.fromkeys(decider.pools_over_nodes().values())
@@ -135,8 +135,10 @@ def _speakers_warnings(
         unknown = not any(service.metadata.uid for service in objects.services.values())
         also = ", and which addresses other Services of the cluster have is not known" if unknown else ""
         found[f"the files hold no EndpointSlices: without endpoints nobody announces an address{also}"] = None
-    for key, diagnosis in diagnoses.items():
-        found.update({f"{shown(key)}: {note}": None for note in diagnosis.notes if note not in found})
+    for key in keys:
+        found.update(
+            {f"{shown(key)}: {note}": None for note in service_notes(decider, key) if note not in found}
+        )
     for line in reported:
         found.pop(line, None)
     return list(found)
