@@ -12,7 +12,9 @@ from speaker.options import DEFAULT_GRACE_S
 from speaker.ring.table import MemberTable
 
 WAIT_S: Final = 5.0
-"""How long a long poll of /members waits for a change. Reporters time out 2 s later, so do not raise it."""
+"""How long a long poll of /members stays silent. Reporters time out 2 s later, so do not raise it."""
+KEEPALIVES: Final = 5
+"""How often a long poll with keepalives is extended by WAIT_S. A keepalive costs far less than a new request."""
 PROBE_GAP_S: Final = 0.1
 """The minimum interval between the ARP or NDP probes of the gateway that requests for /members trigger."""
 PROBE_AGAIN_S: Final = 0.5

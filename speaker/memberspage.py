@@ -2,14 +2,14 @@
 
 import math
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 
 import anyio
 import msgspec
 
 from gossip.member import MemberView
 from gossip.outputs import MembershipEvent
-from speaker.liveness import PROBE_AGAIN_S, PROBE_GAP_S, WAIT_S, Liveness, Members
+from speaker.liveness import KEEPALIVES, PROBE_AGAIN_S, PROBE_GAP_S, WAIT_S, Liveness, Members
 from speaker.ring.table import MemberTable
 
 
@@ -44,15 +44,28 @@ class MembersPage:
 
     async def serve(self, params: Mapping[str, str]) -> bytes:
         """Return the JSON body of /members. Wait up to WAIT_S while its revision equals the parameter `after`."""
+        await self._wait_for_change(params.get("after"))
+        _, body = self._refresh_document()
+        return body
+
+    async def serve_with_keepalives(self, params: Mapping[str, str]) -> AsyncIterator[bytes]:
+        """Like `serve`, but extend the wait by yielding newlines, which a JSON document may begin with."""
+        for _ in range(KEEPALIVES):
+            if await self._wait_for_change(params.get("after")):
+                break
+            yield b"\n"
+        yield await self.serve(params)
+
+    async def _wait_for_change(self, revision: str | None) -> bool:
+        """Wait up to WAIT_S for the document to have another revision, and return whether it has."""
         with anyio.move_on_after(WAIT_S):
             while True:
                 found, _ = self._refresh_document()
-                if found.revision != params.get("after"):
-                    break
+                if found.revision != revision:
+                    return True
                 with anyio.move_on_after(PROBE_AGAIN_S if found.dead and len(found.alive) == 1 else None):
                     await self._changed.wait()
-        _, body = self._refresh_document()
-        return body
+        return False
 
     def _refresh_document(self) -> tuple[Members, bytes]:
         """Return the /members document and its JSON, cached until a membership event or a probe result arrives.

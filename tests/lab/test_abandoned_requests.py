@@ -132,7 +132,8 @@ async def inside_speaker(tmp_path: Path) -> None:
         revision = (await stage.http.get(f"http://{SPEAKER}:7472/members")).json()["revision"]
         stage.server.set_faults(Faults(hang=True))
         paths = (
-            *(f"/members?after={revision}", "/members", "/status?service=default/unwatched-{}"),
+            *(f"/members?after={revision}", f"/members?after={revision}&keepalive=true", "/members"),
+            "/status?service=default/unwatched-{}",
             *(*COMMON, "/status?view=brief", "/status?view=table", "/journal", "/unknown"),
         )
         routes = [*((7472, path) for path in paths), (HTTPS_PORT, "/metrics")]

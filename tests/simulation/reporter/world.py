@@ -15,7 +15,7 @@ from reporter.detector import Reconnect
 from reporter.probes import NO_PORT, Answer, Probe
 from reporter.speakers import ASK_TIMEOUT_S, POLL_TIMEOUT_S, Ask, MemberList
 from reporter.throttle import NO_ANSWER, WRITERS
-from speaker.liveness import WAIT_S
+from speaker.liveness import KEEPALIVES, WAIT_S
 from speaker.options import DEFAULT_GRACE_S
 from tests.simulation.reporter.kubernetes import BOOT_S, KUBELET_S, Kubernetes, key_in
 from tests.simulation.reporter.referee import Referee
@@ -327,6 +327,7 @@ class Replica:
         machine = self.world.machines[ask.node]
         core = self.core
         ended = []
+        keepalives = 0
         boot = machine.boot
 
         def end(call, argument):
@@ -334,23 +335,33 @@ class Replica:
                 ended.append(True)
                 call(ask, argument, self.clock.now)
 
-        def receive(ask, member_list, now):
-            world.referee.told(self, member_list)
-            core.receive_member_list(ask, member_list, now)
+        def is_open():
+            runs = machine.speaker_runs and machine.boot == boot
+            return runs and world.reaches_address(self.node, ask.node) and not ended and core is self.core
 
         def answer():
-            works = (
-                machine.speaker_runs and machine.boot == boot and world.reaches_address(self.node, ask.node)
-            )
-            if works and not ended and core is self.core:
-                self._later(world.rng.uniform(0.002, 0.01), end, receive, world.member_list(machine))
+            if is_open():
+                self._later(
+                    world.rng.uniform(0.002, 0.01), end, self._receive_list, world.member_list(machine)
+                )
 
-        def give_up_waiting():
-            if poll in machine.polls:
+        def time_out(after_keepalives):
+            if after_keepalives == keepalives:
+                end(core.ask_failed, "no answer")
+
+        def end_silence():
+            nonlocal keepalives
+            if poll not in machine.polls:
+                return
+            if keepalives < KEEPALIVES and is_open():
+                keepalives += 1
+                self._later(POLL_TIMEOUT_S, time_out, keepalives)
+                self.clock.after(WAIT_S, end_silence)
+            else:
                 machine.polls.remove(poll)
                 answer()
 
-        self._later(POLL_TIMEOUT_S if ask.after else ASK_TIMEOUT_S, end, core.ask_failed, "no answer")
+        self._later(POLL_TIMEOUT_S if ask.after else ASK_TIMEOUT_S, time_out, 0)
         if not world.reaches_address(self.node, ask.node):
             return
         if machine.refuses_asks or "" in machine.rejected:
@@ -358,9 +369,13 @@ class Replica:
         elif ask.after == world.member_list(machine).revision:
             poll = ask.after, answer
             machine.polls.append(poll)
-            self.clock.after(WAIT_S, give_up_waiting)
+            self.clock.after(WAIT_S, end_silence)
         else:
             answer()
+
+    def _receive_list(self, ask, member_list, now):
+        self.world.referee.told(self, member_list)
+        self.core.receive_member_list(ask, member_list, now)
 
     # The API server
 

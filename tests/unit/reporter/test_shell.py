@@ -6,6 +6,7 @@ from functools import partial
 from unittest.mock import Mock
 
 import anyio
+import httpx2
 import pytest
 
 from cluster.api.client import ApiClient
@@ -18,8 +19,9 @@ from reporter.marks import POLICY_PREFIX
 from reporter.policy import policy_fault
 from reporter.probes import Answer, Probe
 from reporter.sender import deliver
-from reporter.speakers import Ask
+from reporter.speakers import POLL_TIMEOUT_S, Ask
 from reporter.writes import unmark
+from tests.unit.cluster.api.virtual import VirtualLoop, body
 from tests.unit.cluster.scripted import ScriptedServer, until
 from tests.unit.reporter.builders import OTHER
 
@@ -56,7 +58,7 @@ async def test_a_probe_is_answered_by_an_open_and_by_a_closed_port_but_not_by_a_
 
 
 @pytest.mark.parametrize(
-    ("status", "body", "expected"),
+    ("status", "content", "expected"),
     [
         (404, {}, "HTTP 404"),
         (403, {}, "--status-from"),
@@ -66,9 +68,9 @@ async def test_a_probe_is_answered_by_an_open_and_by_a_closed_port_but_not_by_a_
     ],
     ids=range(5),
 )
-async def test_a_bad_answer_of_a_speaker_becomes_a_reason(status, body, expected):
+async def test_a_bad_answer_of_a_speaker_becomes_a_reason(status, content, expected):
     async with (
-        ScriptedServer(lambda _, answer: answer.json(body, status)) as server,
+        ScriptedServer(lambda _, answer: answer.json(content, status)) as server,
         network.speaker_client() as http,
     ):
         assert expected in await network.fetch(http, Ask("n1", "127.0.0.1", 0.0), server.port, ["uid"])
@@ -83,8 +85,27 @@ async def test_a_speaker_is_asked_for_what_follows_its_last_revision():
     assert (member_list.dead, server.requests[0].path, server.requests[0].query) == (
         {"n2"},
         "/members",
-        {"after": "q", "uid": "uid"},
+        {"after": "q", "keepalive": "true", "uid": "uid"},
     )
+
+
+@pytest.mark.parametrize(
+    ("after", "parts", "answered"),
+    [
+        ("q", [5, OPINION], True),
+        ("q", [5, b"\n", 5, b"\n", 5, OPINION], True),
+        ("q", [5, b"\n", POLL_TIMEOUT_S + 1, OPINION], False),
+        (None, [1.5, b"\n", 1.5, OPINION], False),
+    ],
+    ids=["a speaker of 0.10.0", "keepalives", "silence after a keepalive", "no long poll"],
+)
+def test_a_keepalive_extends_a_long_poll(after, parts, answered):
+    async def poll():
+        async with httpx2.AsyncClient(transport=httpx2.MockTransport(lambda _: body(*parts))) as http:
+            return await network.fetch(http, Ask("n1", "127.0.0.1", 0.0, after), 7472, ["uid"])
+
+    found = anyio.run(poll, backend_options={"loop_factory": VirtualLoop})
+    assert found.dead == {"n2"} if answered else found == "no answer from 127.0.0.1:7472"
 
 
 async def test_work_begins_on_the_first_connection_that_answers_and_again_after_a_renewal():

@@ -5,7 +5,7 @@ import math
 import pytest
 from msgspec.structs import replace
 
-from reporter.speakers import FOLLOWED, GAP_S, OVERDUE_S, RETRY_S, Ask, MemberList, Speakers
+from reporter.speakers import FOLLOWED, GAP_S, OVERDUE_S, POLL_TIMEOUT_S, RETRY_S, Ask, MemberList, Speakers
 
 
 def member_list(node, *dead):
@@ -34,6 +34,15 @@ def test_news_that_ends_an_earlier_waiting_request_is_asked_for_again_at_once(sp
     speakers.receive_member_list(Ask("n1", "a1", 0.0, ""), member_list("n1", "n3"), 3.0)
     asks = speakers.follow(3.0)
     assert asks == [Ask("n1", "a1", 3.0, member_list("n1").revision)]
+
+
+@pytest.mark.parametrize(("keepalive_at", "silent"), [(5.0, False), (15.0, True)])
+def test_a_poll_that_times_out_counts_unless_the_speaker_has_answered_since_its_keepalive(
+    speakers, keepalive_at, silent
+):
+    speakers.receive_member_list(Ask("n1", "a1", 10.0), member_list("n1"), 10.1)
+    speakers.record_failure(Ask("n1", "a1", 0.0, "r"), "no answer", keepalive_at + POLL_TIMEOUT_S)
+    assert ("n1" in speakers.silent()) == silent
 
 
 def test_speakers_that_agree_share_one_set_of_live_nodes(speakers):
