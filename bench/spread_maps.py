@@ -24,7 +24,7 @@ from cluster.annotations import SPREAD
 from gossip.member import MemberState
 from speaker.decide.decider import Decider
 from speaker.relay.probing.nodeprobes import QUICK_MISSES
-from vipring.daemon.entry import tune_garbage_collector
+from vipring.daemon.imports import tune_garbage_collector
 
 DEATH_MS: Final = 200.0
 CLUSTERS: Final = ((1000, 50, 0), (1000, 200, 0), (16, 50, 4), (MAX_MAPS, 50, 4), (MAX_MAPS, 50, 30))
