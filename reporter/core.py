@@ -246,6 +246,13 @@ class ReporterCore:
         self.detector.receive_member_list(ask, member_list, now)
         self._wake(now)
 
+    def receive_keepalive(self, ask: Ask, now: float) -> bool:
+        """Process a keepalive of a speaker's long poll, and return whether `handle_timer` has become due."""
+        restored = self.detector.speakers.receive_keepalive(ask, now)
+        if restored:
+            self._wake(now)
+        return restored
+
     def ask_failed(self, ask: Ask, error: str, now: float) -> None:
         """A request to a speaker has got no valid answer."""
         self.detector.speakers.record_failure(ask, error, now)

@@ -28,7 +28,7 @@ class _Jumping(selectors.DefaultSelector):
 
 
 class _Loop(asyncio.SelectorEventLoop):
-    async def shutdown_default_executor(self, timeout: float | None = None) -> None:  # noqa: ASYNC109 - asyncio's
+    async def shutdown_default_executor(self, timeout: float | None = None) -> None:  # noqa: ASYNC109 - inherited
         """Wait without the timeout, because virtual minutes can pass before a thread gets a turn."""
         await super().shutdown_default_executor()
 

@@ -13,6 +13,7 @@ from reporter.reports import NodeReport
 from reporter.status import Ending, Obstacle
 from reporter.throttle import BURST, WRITES_PER_S
 from reporter.wire import Condition
+from speaker.liveness import WAIT_S
 from tests.simulation.reporter import schedule
 from tests.simulation.reporter.cases import crowd, news, obstacles
 from tests.simulation.reporter.kubernetes import GRACE_S as KUBERNETES_GRACE_S
@@ -39,6 +40,21 @@ def test_several_nodes_that_die_together_are_all_reported(website):
         schedule.power_cut(world, node)
     world.clock.run(1.0)
     assert world.kubernetes.marked() == sorted(f"app-{node}" for node in dead)
+
+
+@pytest.mark.parametrize("size", [2, 3, 5])
+def test_a_death_is_reported_after_the_next_keepalive_if_the_confirming_requests_were_lost(website, size):
+    world = website(size, reporters=["n1"])
+    world.clock.run(10)
+    for node in world.machines:
+        world.set(node, loses_short_asks=True)
+    schedule.power_cut(world, "n2")
+    world.clock.run(4)
+    for node in world.machines:
+        world.set(node, loses_short_asks=False)
+    assert world.kubernetes.marked() == []
+    world.clock.run(WAIT_S)
+    assert world.kubernetes.marked() == ["app-n2"]
 
 
 def test_an_idle_reporter_asks_each_speaker_of_a_large_cluster_about_once_a_minute(website):

@@ -68,6 +68,8 @@ class Machine:
     With "", it refuses those of the node, even while that is off.
     """
     refuses_asks: bool = False
+    loses_short_asks: bool = False
+    """New connections to its speaker fail, while that of the long polls works."""
     """Its speaker answers /members with 403."""
     joined: bool = True
     """Otherwise the ring knows nothing of its speaker, and calls it neither alive nor dead."""
@@ -355,6 +357,7 @@ class Replica:
                 return
             if keepalives < KEEPALIVES and is_open():
                 keepalives += 1
+                self._later(0.002, self._receive_keepalive, ask)
                 self._later(POLL_TIMEOUT_S, time_out, keepalives)
                 self.clock.after(WAIT_S, end_silence)
             else:
@@ -362,7 +365,7 @@ class Replica:
                 answer()
 
         self._later(POLL_TIMEOUT_S if ask.after else ASK_TIMEOUT_S, time_out, 0)
-        if not world.reaches_address(self.node, ask.node):
+        if not world.reaches_address(self.node, ask.node) or (machine.loses_short_asks and ask.after is None):
             return
         if machine.refuses_asks or "" in machine.rejected:
             self._later(0.005, end, core.ask_failed, "refused")
@@ -372,6 +375,9 @@ class Replica:
             self.clock.after(WAIT_S, end_silence)
         else:
             answer()
+
+    def _receive_keepalive(self, ask):
+        self.core.receive_keepalive(ask, self.clock.now)
 
     def _receive_list(self, ask, member_list, now):
         self.world.referee.told(self, member_list)

@@ -95,17 +95,21 @@ async def test_a_speaker_is_asked_for_what_follows_its_last_revision():
         ("q", [5, OPINION], True),
         ("q", [5, b"\n", 5, b"\n", 5, OPINION], True),
         ("q", [5, b"\n", POLL_TIMEOUT_S + 1, OPINION], False),
+        ("q", [*[5, b"\n"] * (network.MAX_KEEPALIVES + 1), 5, OPINION], False),
         (None, [1.5, b"\n", 1.5, OPINION], False),
     ],
-    ids=["a speaker of 0.10.0", "keepalives", "silence after a keepalive", "no long poll"],
+    ids=["a speaker of 0.10.0", "keepalives", "silence after a keepalive", "too many", "no long poll"],
 )
 def test_a_keepalive_extends_a_long_poll(after, parts, answered):
+    keepalives = Mock()
+
     async def poll():
         async with httpx2.AsyncClient(transport=httpx2.MockTransport(lambda _: body(*parts))) as http:
-            return await network.fetch(http, Ask("n1", "127.0.0.1", 0.0, after), 7472, ["uid"])
+            return await network.fetch(http, Ask("n1", "127.0.0.1", 0.0, after), 7472, ["uid"], keepalives)
 
     found = anyio.run(poll, backend_options={"loop_factory": VirtualLoop})
     assert found.dead == {"n2"} if answered else found == "no answer from 127.0.0.1:7472"
+    assert keepalives.call_count == (min(parts.count(b"\n"), network.MAX_KEEPALIVES) if after else 0)
 
 
 async def test_work_begins_on_the_first_connection_that_answers_and_again_after_a_renewal():

@@ -41,8 +41,23 @@ def test_a_poll_that_times_out_counts_unless_the_speaker_has_answered_since_its_
     speakers, keepalive_at, silent
 ):
     speakers.receive_member_list(Ask("n1", "a1", 10.0), member_list("n1"), 10.1)
-    speakers.record_failure(Ask("n1", "a1", 0.0, "r"), "no answer", keepalive_at + POLL_TIMEOUT_S)
+    poll = Ask("n1", "a1", 0.0, member_list("n1").revision)
+    speakers.receive_keepalive(poll, keepalive_at)
+    speakers.record_failure(poll, "no answer", keepalive_at + POLL_TIMEOUT_S)
     assert ("n1" in speakers.silent()) == silent
+
+
+def test_a_keepalive_restores_a_discarded_list_of_its_revision_but_renews_no_vote(speakers):
+    accusing = member_list("n1", "n3")
+    for node in ("n1", "n2"):
+        speakers.receive_member_list(Ask(node, "a", 1.0), member_list(node, "n3"), 1.1)
+    speakers.record_failure(Ask("n1", "a1", 2.0), "no answer", 4.0)
+    assert not speakers.receive_keepalive(Ask("n1", "a1", 0.0, "older"), 5.0)
+    assert not speakers.call_dead("n3", 1.0)
+    assert speakers.receive_keepalive(Ask("n1", "a1", 1.2, accusing.revision), 6.2)
+    assert (speakers.call_dead("n3", 1.0), "n1" in speakers.silent()) == (True, False)
+    speakers.receive_member_list(Ask("n2", "a", 6.0), member_list("n2", "n3"), 6.3)
+    assert not speakers.call_dead("n3", 1.1)
 
 
 def test_speakers_that_agree_share_one_set_of_live_nodes(speakers):
