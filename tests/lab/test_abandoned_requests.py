@@ -129,7 +129,9 @@ async def inside_speaker(tmp_path: Path) -> None:
             return alive and len(status["vips"]) == 20
 
         await stage.until("a ring with all addresses", settled)
-        revision = (await stage.http.get(f"http://{SPEAKER}:7472/members")).json()["revision"]
+        streamed = await stage.http.get(f"http://{SPEAKER}:7472/members?keepalive=true")
+        assert streamed.headers["transfer-encoding"] == "chunked"
+        revision = streamed.json()["revision"]
         stage.server.set_faults(Faults(hang=True))
         paths = (
             *(f"/members?after={revision}", f"/members?after={revision}&keepalive=true", "/members"),

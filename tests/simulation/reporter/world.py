@@ -67,9 +67,9 @@ class Machine:
 
     With "", it refuses those of the node, even while that is off.
     """
-    refuses_asks: bool = False
     loses_short_asks: bool = False
     """New connections to its speaker fail, while that of the long polls works."""
+    refuses_asks: bool = False
     """Its speaker answers /members with 403."""
     joined: bool = True
     """Otherwise the ring knows nothing of its speaker, and calls it neither alive nor dead."""

@@ -73,7 +73,9 @@ async def test_a_bad_answer_of_a_speaker_becomes_a_reason(status, content, expec
         ScriptedServer(lambda _, answer: answer.json(content, status)) as server,
         network.speaker_client() as http,
     ):
-        assert expected in await network.fetch(http, Ask("n1", "127.0.0.1", 0.0), server.port, ["uid"])
+        assert expected in await network.fetch(
+            http, Ask("n1", "127.0.0.1", 0.0), server.port, ["uid"], Mock()
+        )
 
 
 async def test_a_speaker_is_asked_for_what_follows_its_last_revision():
@@ -81,7 +83,9 @@ async def test_a_speaker_is_asked_for_what_follows_its_last_revision():
         ScriptedServer(lambda _, answer: answer.json(OPINION)) as server,
         network.speaker_client() as http,
     ):
-        member_list = await network.fetch(http, Ask("n1", "127.0.0.1", 0.0, "q"), server.port, ["uid"])
+        member_list = await network.fetch(
+            http, Ask("n1", "127.0.0.1", 0.0, "q"), server.port, ["uid"], Mock()
+        )
     assert (member_list.dead, server.requests[0].path, server.requests[0].query) == (
         {"n2"},
         "/members",

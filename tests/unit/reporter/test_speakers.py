@@ -60,6 +60,22 @@ def test_a_keepalive_restores_a_discarded_list_of_its_revision_but_renews_no_vot
     assert not speakers.call_dead("n3", 1.1)
 
 
+def test_a_speaker_that_a_keepalive_brings_back_among_the_polled_ones_keeps_its_list():
+    speakers = Speakers("n1")
+    nodes = frozenset(f"n{number}" for number in range(1, FOLLOWED + 2))
+    speakers.set_nodes(dict.fromkeys(nodes, "a"))
+    first, *_ = speakers.follow(0.0)
+    speakers.receive_member_list(first, replace(member_list(first.node), alive=nodes), 0.1)
+    (poll,) = speakers.follow(0.2)
+    speakers.record_failure(Ask(poll.node, "a", 1.0), "no answer", 3.0)
+    speakers.follow(3.0)
+    assert poll.node not in speakers.followed
+    assert not speakers.receive_keepalive(poll._replace(address="former"), 5.2)
+    assert speakers.receive_keepalive(poll, 5.2)
+    speakers.follow(5.2)
+    assert (poll.node in speakers.followed, poll.node in speakers.silent()) == (True, False)
+
+
 def test_speakers_that_agree_share_one_set_of_live_nodes(speakers):
     for node in ("n1", "n2", "n3"):
         speakers.receive_member_list(Ask(node, "a", 1.0), member_list(node), 1.1)
