@@ -56,7 +56,7 @@ def test_every_problem_of_a_service_has_a_remedy():
     deciding = [
         definition
         for definition in tree.body
-        if getattr(definition, "name", "") in ("_problem", "address_problem")
+        if getattr(definition, "name", "") in ("service_problem", "address_problem")
     ]
     returns = (part for function in deciding for part in ast.walk(function) if isinstance(part, ast.Return))
     constants = (
