@@ -360,15 +360,16 @@ async def inside_a_lost_responder_ends_the_speaker_with_a_line(tmp_path: Path) -
         assert any("responder" in str(line.get("msg")) for line in speaker.lines() if line.get("op") == "run")
 
 
+@pytest.mark.timeout(120)
 @pytest.mark.parametrize("name", [name for name in globals() if name.startswith("inside_")])
 def test_real_speakers(name: str) -> None:
     """Run one function named `inside_…` in a network namespace of its own."""
-    inner = [sys.executable, "-m", "pytest", "-q", "-s", "-p", "no:cacheprovider"]
+    inner = [sys.executable, "-m", "pytest", "-q", "-s", "-p", "no:cacheprovider", "--timeout=110"]
     done = subprocess.run(
         [*ISOLATED, *inner, "-o", "python_functions=inside_*", f"{__file__}::{name}"],
         capture_output=True,
         text=True,
-        timeout=55,
+        timeout=115,
         check=False,
     )
     print(done.stdout)
