@@ -32,7 +32,8 @@ V0_7_0: Final = "f25a5dcb"
 V0_8_0: Final = "ec75b38a"
 V0_9_0: Final = "fadd7e16"
 V0_10_0: Final = "fb2c3656"
-LATEST: Final = V0_10_0
+V0_11_0: Final = "0dbd8d40"
+LATEST: Final = V0_11_0
 """This changes with each release, so a recorded figure or a known fault must use a version's own name."""
 VERSIONS: Final = {
     V0_1_0_FIRST_BUILD: "the first build of 0.1.0",
@@ -46,6 +47,7 @@ VERSIONS: Final = {
     V0_8_0: "0.8.0",
     V0_9_0: "0.9.0",
     V0_10_0: "0.10.0",
+    V0_11_0: "0.11.0",
 }
 """The manual's name for each commit."""
 

@@ -1,7 +1,8 @@
 """Records the objects that a release stores in a cluster: `python -m tests.released.record_objects COMMIT`, as root.
 
 The release's own controller, speakers and reporter run in a lab of three nodes, and n2 finally loses power. The file
-is `stored/objects-COMMIT.json`, which test_objects.py opens.
+is `stored/objects-COMMIT.json`, which test_objects.py opens. `stored/held-COMMIT.json` has the same objects after a
+pool in use was renamed with a typo.
 """
 
 import json
@@ -142,6 +143,12 @@ class Recording:
         await self.lab.api.delete(f"{RESOURCES}/ipaddresspools/spare")
         await self.until_in(f"{SERVICES}/orphan", "vipring.io/former-ips")
 
+    async def allocate_without_pods(self) -> None:
+        idle = service("idle", {"metallb.io/loadBalancerIPs": "198.18.1.12"})
+        idle["spec"]["selector"] = {"app": "idle"}
+        await self.lab.apply([idle])
+        await self.until_in(f"{SERVICES}/idle", "vipring.io/unannounced-ips")
+
     async def overwrite_a_status(self) -> None:
         await self.allocate("contested")
         foreign = {"status": {"loadBalancer": {"ingress": [{"ip": "198.18.9.9"}]}}}
@@ -176,12 +183,18 @@ class Recording:
         await self.lab.power_off("n2")
         await self.until_in("/api/v1/namespaces/default/pods/echo-n2", "NodeDeclaredDead")
 
+    async def rename_a_pool_with_a_typo(self) -> None:
+        await self.lab.apply([pool("la", "198.18.1.0/288")])
+        await self.lab.api.delete(f"{RESOURCES}/ipaddresspools/lan")
+        await self.until_in(f"/api/v1/namespaces/{NAMESPACE}/configmaps/vipring-last-valid", "198.18.1.1")
+
     async def play(self) -> None:
         await self.configure()
         workloads = list(manifests.documents(released.manifest(self.commit)))
         await self.install(self.with_api_address(workloads, ownClass=True))
         await self.start_reporter()
         await self.allocate("web")
+        await self.allocate_without_pods()
         await self.delete_a_pool_in_use()
         await self.wait_for_speakers()
         await self.until_in(f"{RESOURCES}/servicel2statuses", "web")
@@ -208,6 +221,8 @@ async def record(commit: str, steps: type[Recording] = Recording) -> None:
         recording = steps(lab, commit)
         await recording.play()
         write_objects(f"objects-{commit}", await recording.stored())
+        await recording.rename_a_pool_with_a_typo()
+        write_objects(f"held-{commit}", await recording.stored())
 
 
 if __name__ == "__main__":

@@ -25,6 +25,7 @@ PHASES = {
     "ec75b38a": {"lastHeard": -0.471, "suspected": -0.074, "declaredDead": -0.068, "elected": -0.074},
     "fadd7e16": {"lastHeard": -0.468, "suspected": -0.064, "declaredDead": -0.063, "elected": -0.064},
     "fb2c3656": {"lastHeard": -0.477, "suspected": -0.072, "declaredDead": -0.071, "elected": -0.077},
+    "0dbd8d40": {"lastHeard": -0.525, "suspected": -0.109, "declaredDead": -0.082, "elected": -0.110},
 }
 """For each release with a bundle, the seconds from the announcement after the crash."""
 

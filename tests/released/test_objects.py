@@ -14,7 +14,8 @@ from announcer.relay.messages import ResetConnections
 from chaos import released
 from cluster.config.resources import lastvalid
 from cluster.markedpods import MarkedAddress, MarkedNode
-from cluster.objects import ConfigMap
+from cluster.objects import ConfigMap, Service
+from cluster.services.unannounced import unannounced_addresses
 from speaker.resettargets import marked_nodes
 from tests.chart.helm import pod
 from tests.released.storedfiles import read_objects
@@ -31,16 +32,17 @@ POD_ON_N2 = "default/echo-n2"
 LEASE_RUNS_OUT_S = 30
 
 
-def written_by(*commits):
+def written_by(*commits, file="objects"):
     """Run a test for these releases, which introduced a format or changed it, and for the latest one."""
-    return pytest.mark.parametrize("cluster", sorted({*commits, released.LATEST}), indirect=True)
+    files = [f"{file}-{commit}" for commit in sorted({*commits, released.LATEST})]
+    return pytest.mark.parametrize("cluster", files, indirect=True)
 
 
 @pytest.fixture
 async def cluster(request, tmp_path):
     async with running.running(plain_manifests(), tmp_path) as made:
         kinds = {kind.kind: kind for kind in made.api.store.kinds.stored()}
-        for tree in with_own_addresses(read_objects(f"objects-{request.param}"), made):
+        for tree in with_own_addresses(read_objects(request.param), made):
             # A request would give the object a new UID.
             made.api.store.revisions.put(kinds[tree["kind"]].resource, tree)
         yield made
@@ -147,7 +149,7 @@ async def test_a_reserved_address_returns_to_its_overwritten_status(cluster):
 @written_by(released.V0_3_0)
 async def test_the_last_valid_pools_serve_while_the_present_ones_are_invalid(cluster):
     stored = cluster.find("ConfigMap", "vipring-last-valid")["data"]
-    (text,) = stored.values()
+    text = stored["resources.json"]
     assert json.loads(lastvalid.encoded(lastvalid.decoded(text))) == json.loads(text)
     cluster.put("IPAddressPool", "lan", spec={"addresses": ["198.18.1.0/28", "198.18.1.0/29"]})
     cluster.add_service("new")
@@ -216,3 +218,29 @@ async def test_the_api_servers_keep_their_address_and_their_slice(cluster):
     await cluster.until(lambda: controller.logged("apiServersWritten"))
     assert cluster.find("EndpointSlice", "vipring-api") == stored
     assert cluster.address_of("vipring-api") == "198.18.1.9"
+
+
+@written_by(released.V0_11_0)
+async def test_an_address_stays_listed_as_unannounced_until_a_speaker_announces_it(cluster):
+    def listed():
+        service = msgspec.convert(cluster.find("Service", "default/idle"), Service)
+        return list(map(str, unannounced_addresses(service)))
+
+    await start_leader(cluster)
+    await cluster.start_speakers(nodes=["n1"])
+    assert not await cluster.within(5, lambda: listed() != ["198.18.1.12"], poll_s=1)
+    cluster.add_endpoints("idle")
+    await cluster.until(lambda: cluster.owners("198.18.1.12") == ["n1"] and not listed(), poll_s=1)
+
+
+@written_by(released.V0_11_0, file="held")
+async def test_a_held_address_is_announced_while_its_renamed_pool_is_invalid(cluster):
+    stored = cluster.find("ConfigMap", "vipring-last-valid")["data"]
+    assert cluster.find("IPAddressPool", "lan") is None
+    await cluster.start_speakers(nodes=["n1"])
+    await cluster.until(lambda: cluster.owners(WEB) == ["n1"])
+
+    await start_leader(cluster)
+    assert not await cluster.within(15, lambda: cluster.address_of("default/web") != WEB, poll_s=1)
+    assert cluster.owners(WEB) == ["n1"]
+    assert cluster.find("ConfigMap", "vipring-last-valid")["data"] == stored

@@ -121,6 +121,11 @@ class Cluster:
         self.put("Service", key, spec={"type": "LoadBalancer", "ports": [{"port": 80}], **spec})
         if address:
             self.put("Service", key, status={"loadBalancer": {"ingress": [{"ip": address}]}})
+        self.add_endpoints(name)
+
+    def add_endpoints(self, name):
+        """A Pod on each node for a Service in `default`."""
+        key = f"default/{name}"
         labels = {
             "kubernetes.io/service-name": name,
             "endpointslice.kubernetes.io/managed-by": "endpointslice-controller.k8s.io",
