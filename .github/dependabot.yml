@@ -13,8 +13,8 @@ updates:
     directory: /
     schedule:
       interval: weekly
-    # The lower bounds in pyproject.toml stay.
-    versioning-strategy: increase-if-necessary
+    # The lower bounds in pyproject.toml follow the locks.
+    versioning-strategy: increase
     groups:
       python:
         patterns: ["*"]

@@ -99,6 +99,18 @@ def test_the_image_is_built_from_all_that_the_wheel_holds() -> None:
     assert {f"!{name}" for name in (*wheel["only-include"], *wheel["force-include"])} <= context
 
 
+def test_each_lower_bound_is_the_version_that_is_tested() -> None:
+    file = tomllib.loads((ROOT / "pyproject.toml").read_text())
+    project = file["project"]
+    bounds = {
+        *project["dependencies"],
+        *project["optional-dependencies"]["dev"],
+        *file["build-system"]["requires"],
+    }
+    locked = re.findall(r"^([\w-]+)==(\S+)", (ROOT / "requirements/dev.txt").read_text(), re.MULTILINE)
+    assert bounds - {f"{name}>={version}" for name, version in locked} == set()
+
+
 def test_every_package_of_the_wheel_is_marked_as_typed() -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     packages = project["tool"]["hatch"]["build"]["targets"]["wheel"]["only-include"]
