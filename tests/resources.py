@@ -314,6 +314,10 @@ WRONG = (
     ),
     by_rule(peer("routerID: '2001:2::1'"), "spec.routerID", "must be an IPv4 address"),
     by_schema(peer("vrf: a-name-of-16-chr"), "spec.vrf", "must have at most 15 characters"),
+    by_rule(peer(r'vrf: "red\n"'), "spec.vrf", "without a line break"),
+    by_rule(
+        peer(r'interface: "a\rb"', base="myASN: 1, peerASN: 2"), "spec.interface", "without a line break"
+    ),
     *(
         by_rule(peer(f"{field}: {each}"), f"spec.{field}", "must be a duration")
         for field, values in (

@@ -38,6 +38,7 @@ HOLD_TIME: Final = "must be a duration such as 90s, 0 or 3 to 65535 seconds"
 KEEPALIVE_TIME: Final = "must be a duration such as 30s, at most 21845 seconds"
 KEEPALIVE_ABOVE: Final = "keepaliveTime must not be above holdTime"
 CONNECT_TIME: Final = "must be a duration such as 10s, 1 to 65535 whole seconds"
+ONE_LINE: Final = "must be the name of an interface, without a line break"
 AGGREGATED: Final = "serviceSelectors need aggregationLength 32 and aggregationLengthV6 128"
 
 _DASH: Final = r"[\s\v\x85\pZ]*-[\s\v\x85\pZ]*"
@@ -169,6 +170,7 @@ _CONNECT: Final = rules(
 _LINK_LOCAL: Final = "[fF][eE][89abAB][0-9a-fA-F]:[0-9a-fA-F:.]+"
 _PEER_ADDRESS: Final = rules((f"self.matches('^({IPV4}|{IPV6}|{_LINK_LOCAL}%{ZONE})?$')", PEER_ADDRESS))
 _ROUTER_ID: Final = rules((f"self.matches('^({IPV4})?$')", "must be an IPv4 address"))
+_ONE_LINE: Final = rules((r"!self.matches(r'[\r\n]')", ONE_LINE))
 
 
 class PeerSpec(Part, frozen=True):
@@ -186,6 +188,7 @@ class PeerSpec(Part, frozen=True):
     interface: Annotated[
         str,
         Meta(max_length=15),
+        _ONE_LINE,
         described("The link to the router: in place of peerAddress, or beside a link-local one."),
     ] = ""
     source_address: Annotated[IpAddress, described("The node's end of the session.")] = ""
@@ -210,7 +213,9 @@ class PeerSpec(Part, frozen=True):
         bool, IMMUTABLE, described("Unless false, the router keeps the routes of a speaker that restarts.")
     ] = True
     ebgp_multi_hop: Annotated[bool, described("The router is more than one hop away.")] = False
-    vrf: Annotated[str, Meta(max_length=15), described("Open the session in this VRF of the node.")] = ""
+    vrf: Annotated[
+        str, Meta(max_length=15), _ONE_LINE, described("Open the session in this VRF of the node.")
+    ] = ""
     disable_mp: Annotated[
         bool, schema(default=False), described("Deprecated: dualStackAddressFamily decides.")
     ] = False

@@ -544,7 +544,12 @@ spec:
                 x-kubernetes-validations:
                 - {rule: 'self.matches(''^(((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])[.]){3}(25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])|[0-9a-fA-F]*:[0-9a-fA-F:.]+|[fF][eE][89abAB][0-9a-fA-F]:[0-9a-fA-F:.]+%[-A-Za-z0-9_.+@]{1,15})?$'')', message: 'must be an IPv4 or IPv6 address; a link-local one may name its interface, as in fe80::1%eth0'}
                 description: The router's address.
-              interface: {type: string, maxLength: 15, description: 'The link to the router: in place of peerAddress, or beside a link-local one.'}
+              interface:
+                type: string
+                maxLength: 15
+                x-kubernetes-validations:
+                - {rule: '!self.matches(r''[\r\n]'')', message: 'must be the name of an interface, without a line break'}
+                description: 'The link to the router: in place of peerAddress, or beside a link-local one.'
               sourceAddress:
                 type: string
                 maxLength: 64
@@ -620,7 +625,12 @@ spec:
                 - {rule: self == oldSelf, message: 'cannot be changed: delete the object, and create it anew'}
                 description: Unless false, the router keeps the routes of a speaker that restarts.
               ebgpMultiHop: {type: boolean, description: The router is more than one hop away.}
-              vrf: {type: string, maxLength: 15, description: Open the session in this VRF of the node.}
+              vrf:
+                type: string
+                maxLength: 15
+                x-kubernetes-validations:
+                - {rule: '!self.matches(r''[\r\n]'')', message: 'must be the name of an interface, without a line break'}
+                description: Open the session in this VRF of the node.
               disableMP: {type: boolean, default: false, description: 'Deprecated: dualStackAddressFamily decides.'}
               dualStackAddressFamily: {type: boolean, default: false, description: 'Send routes of both IP families, not only of the session''s.'}
             x-kubernetes-validations:
@@ -688,7 +698,12 @@ spec:
                 x-kubernetes-validations:
                 - {rule: 'self.matches(''^(((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])[.]){3}(25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])|[0-9a-fA-F]*:[0-9a-fA-F:.]+|[fF][eE][89abAB][0-9a-fA-F]:[0-9a-fA-F:.]+%[-A-Za-z0-9_.+@]{1,15})?$'')', message: 'must be an IPv4 or IPv6 address; a link-local one may name its interface, as in fe80::1%eth0'}
                 description: The router's address.
-              interface: {type: string, maxLength: 15, description: 'The link to the router: in place of peerAddress, or beside a link-local one.'}
+              interface:
+                type: string
+                maxLength: 15
+                x-kubernetes-validations:
+                - {rule: '!self.matches(r''[\r\n]'')', message: 'must be the name of an interface, without a line break'}
+                description: 'The link to the router: in place of peerAddress, or beside a link-local one.'
               sourceAddress:
                 type: string
                 maxLength: 64
@@ -764,7 +779,12 @@ spec:
                 - {rule: self == oldSelf, message: 'cannot be changed: delete the object, and create it anew'}
                 description: Unless false, the router keeps the routes of a speaker that restarts.
               ebgpMultiHop: {type: boolean, description: The router is more than one hop away.}
-              vrf: {type: string, maxLength: 15, description: Open the session in this VRF of the node.}
+              vrf:
+                type: string
+                maxLength: 15
+                x-kubernetes-validations:
+                - {rule: '!self.matches(r''[\r\n]'')', message: 'must be the name of an interface, without a line break'}
+                description: Open the session in this VRF of the node.
               disableMP: {type: boolean, default: false, description: 'Deprecated: dualStackAddressFamily decides.'}
               dualStackAddressFamily: {type: boolean, default: false, description: 'Send routes of both IP families, not only of the session''s.'}
             x-kubernetes-validations:
