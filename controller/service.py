@@ -10,6 +10,7 @@ from cluster.annotations import (
     ADDRESS_ANNOTATIONS,
     FORMER,
     FROM_POOL,
+    OLD_FROM_POOL,
     POOL_ANNOTATIONS,
     RESERVED,
     UNANNOUNCED,
@@ -199,7 +200,7 @@ def unclear_status(service: Service, outcome: Outcome) -> tuple[LogFact, ...]:
 
 def annotations_for(outcome: Outcome, allocator: Allocator) -> dict[str, str | None]:
     """The annotations that are written with the status; None removes one."""
-    found = {FROM_POOL: outcome.pool} if allocator.source == "resources" else {}
+    found = {FROM_POOL: outcome.pool, OLD_FROM_POOL: None} if allocator.source == "resources" else {}
     own = {RESERVED: outcome.reserved, FORMER: outcome.former, UNANNOUNCED: outcome.unannounced}
     return found | {name: text or None for name, text in own.items() if text is not None}
 
@@ -309,7 +310,7 @@ def change_warnings(service: Service, allocator: Allocator) -> Iterator[EventFac
         text = f"Failed to retrieve LBIPs IPFamily for {listed(ips, allocator.source)}: several are of one family"
         yield EventFact("Warning", "nolbIPsIPFamily", text)
     for key in sorted(service.metadata.annotations):
-        if key.startswith(DEPRECATED_PREFIX):
+        if key.startswith(DEPRECATED_PREFIX) and key != OLD_FROM_POOL:
             yield EventFact("Warning", "deprecatedAnnotation", f"Service uses deprecated annotation {key}")
 
 

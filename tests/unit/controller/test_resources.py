@@ -1,6 +1,7 @@
 """The rules of allocation where metallb.io resources are in force, one row each."""
 
 import pytest
+from msgspec.structs import replace
 from prometheus_client import generate_latest
 
 from cluster.config.model import Config
@@ -174,6 +175,17 @@ def test_each_event_is_posted_once(pools, web, kind, reason, start):
     cluster.core.take_config(resources(*pools))
     cluster.settle()
     assert cluster.events == []
+
+
+@pytest.mark.parametrize("current", [{}, {FROM: "a"}], ids=["from 0.13", "from vipring 0.11"])
+def test_the_pool_annotation_of_an_old_metallb_goes_with_one_write_and_no_event(current):
+    served = Cluster(resources(A), WEB).web
+    annotations = {"metallb.universe.tf/ip-allocated-from-pool": "renamed"} | current
+    cluster = Cluster(
+        resources(A), replace(served, metadata=replace(served.metadata, annotations=annotations))
+    )
+    assert (cluster.ips, cluster.web.metadata.annotations) == ([A0], {FROM: "a"})
+    assert (cluster.writes, [event for event in cluster.events if event[0] == "Warning"]) == (1, [])
 
 
 @table(

@@ -4,7 +4,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from cluster.annotations import FORMER, FROM_POOL
+from cluster.annotations import FORMER, FROM_POOL, OLD_FROM_POOL
 from cluster.services.uses import UsedAddress, Via
 from controller.allocator import Allocator, Terms
 from controller.former import with_former
@@ -160,7 +160,9 @@ def test_a_write_removes_only_an_annotation_that_the_service_has(allocator):
             service(annotations=present), None, Outcome(ip_address(P4), "p"), parsed(OUTSIDE)
         )
         outcome = with_reservation(service(), outcome, contested=False)
-        assert annotations_for(outcome, allocator) == {FROM_POOL: "p"} | dict.fromkeys(present)
+        assert annotations_for(outcome, allocator) == {FROM_POOL: "p"} | dict.fromkeys(
+            [OLD_FROM_POOL, *present]
+        )
 
 
 @pytest.mark.parametrize("protected", [[], [P4]])
