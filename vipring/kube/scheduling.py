@@ -71,6 +71,7 @@ class Toleration(Taint, frozen=True):
 
 class TaintedSpec(NodeSpec, frozen=True):
     taints: list[Taint] | None = None
+    provider_id: str = msgspec.field(default="", name="providerID")
 
 
 class Placement(Object, frozen=True):
@@ -114,7 +115,7 @@ _MANIFEST: Final = Placement(
 
 
 class PlacedNode(Node, frozen=True):
-    """A v1 Node with its taints, which only the command line needs."""
+    """A v1 Node with its taints and providerID, which only the command line needs."""
 
     spec: TaintedSpec = TaintedSpec()
 

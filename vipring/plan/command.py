@@ -4,6 +4,7 @@ import gc
 import sys
 from collections.abc import Awaitable, Callable, Iterable, Iterator
 from contextlib import contextmanager, nullcontext
+from datetime import UTC, datetime
 from enum import StrEnum
 from functools import cache, partial
 from itertools import islice
@@ -20,18 +21,20 @@ from cluster.text import few, shown
 from cluster.yamlfiles import FileDumper
 from election.order import Order
 from vipring.health.catalog import Finding
+from vipring.kube.finalizers import stuck, waiting_since
 from vipring.manifests import NAMESPACE
 from vipring.plan import render
 from vipring.plan.configmap import CONFIG_NAME, chosen_config
 from vipring.plan.installation import installed
 from vipring.plan.objectfiles import Objects, load, text_of
+from vipring.plan.planner import PlanResult
 from vipring.plan.planner import plan as work_out
 from vipring.plan.unannounced import Observed, observed
 from vipring.terminal import Context, Json, Kubeconfig, console, examples, fail, print_json, tell
 lazy from cluster.api.client import ApiClient
 lazy from vipring.health.collecting.collect import answers, collect
 lazy from vipring.health.render import show_finding
-lazy from vipring.health.snapshot import Snapshot
+lazy from vipring.health.snapshot import Snapshot, seconds_between
 lazy from vipring.health.subjects import about_configuration
 lazy from vipring.kube.client import SourceError, Where
 lazy from vipring.kube.installation import locate
@@ -233,6 +236,7 @@ def plan(
     result = planned(objects) if changed is None else plan_overlay(objects, changed, planned)
     # If there are other errors, downgrade unannounced addresses to warnings: those errors are often the cause.
     (result.remarks if result.errors else result.errors).extend(result.unannounced or ())
+    result.remarks += _stuck_deletions(objects, result)
     if where:
         for lines in (result.errors, result.remarks):
             lines[:] = map(where.advice, lines)
@@ -256,6 +260,19 @@ def plan(
             f"cannot tell whether new Services are announced without the right to list pods in {few(forbidden)}",
             2,
         )
+
+
+def _stuck_deletions(objects: Objects, result: PlanResult) -> list[str]:
+    """Return a warning about the Services that keep a pool's address because their deletion does not end."""
+    now = datetime.now(UTC).isoformat()
+    waits = (
+        (key, seconds_between(since, now))
+        for key, service in objects.services.items()
+        if (since := waiting_since(service.metadata))
+        and key in result.allocations
+        and result.allocations[key].pool
+    )
+    return [f"Service {few(keys)}: {cause}: {remedy}" for keys, cause, remedy in stuck(waits)]
 
 
 def _changed(

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
+from cluster.classes import is_served
 from cluster.text import few
 from vipring.health.catalog import Finding, Severity, finding
 from vipring.health.checks.speakers import without_relay
@@ -10,6 +11,7 @@ from vipring.health.checks.strictarp import check_strict_arp, needs_kube_proxy
 from vipring.health.inspection import Balancer, Inspection
 from vipring.health.snapshot import Snapshot
 from vipring.health.wording.words import grouped, of_nodes, of_services
+from vipring.kube.finalizers import stuck
 
 METALLB: Final = "MetalLB"
 VIPRING: Final = "vipring"
@@ -49,6 +51,7 @@ def check_environment(snapshot: Snapshot) -> Iterator[Finding]:
     seen = snapshot.inspection or Inspection()
     yield from _obstacles(seen)
     yield from _other_balancers(snapshot, seen)
+    yield from _stuck_deletions(snapshot)
     yield from _kube_vip(seen)
     yield from _webhooks(seen)
     yield from _cpu_limits(seen)
@@ -158,6 +161,18 @@ def _other_balancers(snapshot: Snapshot, seen: Inspection) -> Iterator[Finding]:
         written = few(sorted({address for addresses in contested.values() for address in addresses}))
         cause = f"another load balancer {writes} with {written or 'nothing'}"
         yield of_services("OtherLoadBalancer", [*contested], cause, remedy)
+
+
+def _stuck_deletions(snapshot: Snapshot) -> Iterator[Finding]:
+    """Report vipring's Services that another load balancer's finalizer keeps from being deleted."""
+    classes = {controller.pod.lb_class or "" for controller in snapshot.controllers} or {""}
+    waits = (
+        (service.key, snapshot.age_s(service.cleanup_since))
+        for service in snapshot.services
+        if service.cleanup_since and any(is_served(service.lb_class, lb_class) for lb_class in classes)
+    )
+    for services, cause, remedy in stuck(waits, (node.cloud for node in snapshot.nodes)):
+        yield of_services("OtherLoadBalancer", services, cause, remedy, severity="note")
 
 
 def _kube_vip(seen: Inspection) -> Iterator[Finding]:

@@ -25,6 +25,7 @@ from vipring.health.snapshot import (
     ServiceFacts,
 )
 from vipring.kube.apitypes import DetailedService, PodSlice, Workload
+from vipring.kube.finalizers import cloud_of, waiting_since
 from vipring.kube.pods import ContainerState, RunningPod
 from vipring.kube.scheduling import TOLERATED, PlacedNode
 
@@ -86,6 +87,7 @@ def node_facts(node: PlacedNode, daemon_sets: Sequence[Workload] = ()) -> NodeFa
         near_misses=tuple(near_misses("Node", node.metadata)),
         control_plane=not TOLERATED.isdisjoint(node.metadata.labels),
         maintenance=node.metadata.labels.get(MAINTENANCE_LABEL, "false") != "false",
+        cloud=cloud_of(node.spec.provider_id),
     )
 
 
@@ -117,6 +119,7 @@ def service_facts(service: DetailedService) -> ServiceFacts:
         sharing=hashlib.sha256(key).hexdigest()[:16] if key else "",
         gateway=gateway_of(service),
         proxied=tuple(each.ip for each in service.status.load_balancer.ingress if each.ip_mode == "Proxy"),
+        cleanup_since=waiting_since(service.metadata),
     )
 
 

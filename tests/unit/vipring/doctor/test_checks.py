@@ -1,5 +1,6 @@
 """From Kubernetes' objects to doctor's findings."""
 
+from datetime import datetime, timedelta
 from ipaddress import ip_network
 
 import msgspec
@@ -15,10 +16,13 @@ from tests.unit.vipring.health.snapshots import diagnosis, findings, leader_says
 from vipring import manifests
 from vipring.health.checks.environment import BALANCERS
 from vipring.health.collecting import facts
+from vipring.health.collecting.objects import node_facts, service_facts
 from vipring.health.inspection import Inspection, KubeProxy, Webhook
 from vipring.health.snapshot import Snapshot
 from vipring.history.model import Move, Timeline
-from vipring.kube.apitypes import Ingress, Workload
+from vipring.kube.apitypes import DetailedService, Ingress, Workload
+from vipring.kube.finalizers import CLEANUP, PATIENCE_S
+from vipring.kube.scheduling import PlacedNode
 
 CLUSTER = snapshot()
 SERVICE = CLUSTER.services[0].key
@@ -88,6 +92,39 @@ def test_service_lb_is_reported_beside_a_class_too(flags, severity):
     (found,) = findings(replace(CLUSTER, inspection=Inspection(balancers=balancers)))
     assert (found.id, found.severity) == ("OtherLoadBalancer", severity)
     assert "--disable=servicelb" in found.remedy
+
+
+def deleted(age_s, finalizer=CLEANUP, provider="k3s://n1", **spec):
+    """The findings for a cluster whose Service was deleted so long ago, and still has the finalizer."""
+    namespace, _, name = SERVICE.partition("/")
+    since = (datetime.fromisoformat(CLUSTER.taken) - timedelta(seconds=age_s)).isoformat()
+    metadata = {"namespace": namespace, "name": name, "deletionTimestamp": since, "finalizers": [finalizer]}
+    read = service_facts(msgspec.convert({"metadata": metadata, "spec": spec}, DetailedService))
+    first, *others = CLUSTER.services
+    service = replace(first, cleanup_since=read.cleanup_since, lb_class=read.lb_class)
+    cloud = node_facts(msgspec.convert({"spec": {"providerID": provider}}, PlacedNode)).cloud
+    nodes = tuple(replace(node, cloud=cloud) for node in CLUSTER.nodes)
+    return findings(replace(CLUSTER, services=(service, *others), nodes=nodes))
+
+
+@pytest.mark.parametrize("provider", ["", "k3s://n1", "rke2://n1"])
+def test_a_deletion_that_waits_for_service_lbs_finalizer_gets_its_command(provider):
+    (found,) = deleted(PATIENCE_S, provider=provider)
+    assert (found.id, found.severity, found.services) == ("OtherLoadBalancer", "note", (SERVICE,))
+    assert CLEANUP in found.cause
+    assert "run `kubectl patch service " in found.remedy
+
+
+def test_a_clouds_finalizer_is_left_to_its_controller():
+    (found,) = deleted(PATIENCE_S, provider="hcloud://1234")
+    assert "the cloud controller of hcloud" in found.remedy
+    assert "kubectl" not in found.remedy
+
+
+def test_other_deletions_are_no_finding():
+    assert not deleted(PATIENCE_S - 1)
+    assert not deleted(PATIENCE_S, finalizer="example.org/backup")
+    assert not deleted(PATIENCE_S, loadBalancerClass="example.org/other")
 
 
 @recorded

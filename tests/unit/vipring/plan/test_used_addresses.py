@@ -1,5 +1,13 @@
 """`vipring plan` skips the addresses that the controller skips."""
 
+import json
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from typer.testing import CliRunner
+
+from vipring.cli import app
+from vipring.kube.finalizers import CLEANUP
 from vipring.plan.objectfiles import load
 from vipring.plan.planner import plan
 
@@ -37,3 +45,11 @@ def test_an_external_ip_is_skipped_and_named():
     (error,) = result.errors
     assert '"198.18.1.1" is in spec.externalIPs of default/gateway' in error
     assert any("it is the address of default/c" in remark for remark in result.remarks)
+
+
+@pytest.mark.parametrize(("age", "named"), [(timedelta(days=1), True), (timedelta(), False)])
+def test_a_deleted_service_that_keeps_its_address_is_named(age, named):
+    deleted = f"deletionTimestamp: '{(datetime.now(UTC) - age).isoformat()}', finalizers: [{CLEANUP}]"
+    text = FILE.replace("{name: a, creationTimestamp: null}", f"{{name: a, {deleted}}}")
+    remarks = json.loads(CliRunner().invoke(app, ["plan", "--json", "-f", "-"], input=text).stdout)["remarks"]
+    assert any("`kubectl patch service a -n default -p " in remark for remark in remarks) == named
