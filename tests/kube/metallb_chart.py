@@ -8,10 +8,8 @@ import yaml
 
 from chaos.lab.apiserver.tls import make_certificate
 from tests.chart.helm import objects
-from tests.unit.vipring.migrate.installations import thing
+from tests.unit.vipring.migrate.installations import KEY, thing
 from vipring.kube.objects import CRD, WEBHOOKS
-
-KEY = base64.b64encode(b"twenty-two-characters-").decode()
 
 
 def write_chart(directory, metallb):

@@ -224,6 +224,8 @@ def test_the_move_from_metallb_and_back(shell: Shell, plane: ControlPlane, tmp_p
     shell.run(*commands("from-metallb", "3. Upgrade the release"))
     assert "/vipring:" in kubectl("get", "daemonset/metallb-speaker", "--output=json")
 
-    shell.run(f"export REVISION={revision}", *commands("from-metallb", "Go back to MetalLB"))
+    # Helm 4's first step needs nodes, so test_helm_move.py takes it.
+    section = "With Helm 4" if "REGISTRY" in shell.variables else "With Helm 3"
+    shell.run(f"export REVISION={revision}", *commands("from-metallb", section))
     assert shell.runs(theirs)
     assert "/vipring:" not in kubectl("get", "daemonset/metallb-speaker", "--output=json")

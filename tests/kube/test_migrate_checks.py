@@ -3,13 +3,22 @@
 import json
 import subprocess
 import sys
+from base64 import b64encode
+from datetime import UTC, datetime
 
 import pytest
 
+from chaos.lab.apiserver.tls import make_certificate
+from tests.contract.client import eventually
 from tests.contract.kubectl import Kubectl
 from tests.kube.migration import answering
 from tests.kube.nodeless import SERVICE_LB
 from tests.unit.vipring.migrate.installations import Installation, rule, thing
+from vipring.kube.client import Where
+from vipring.kube.objects import Ref, ref_of
+from vipring.migrate.errors import MigrateError
+from vipring.migrate.shell import Cluster
+from vipring.migrate.steps import Admitted, Move, Step
 
 METALLB = Installation(13, mode="frr")
 
@@ -54,6 +63,49 @@ def test_service_lb_gets_a_warning_and_stops_nothing(plane):
     assert "svclb-web" in warning
     assert "svclb-shop" in warning
     system("delete", "daemonset", "svclb-web", "svclb-shop")
+
+
+def test_a_speaker_that_could_not_start_stops_the_move_before_its_first_step(kubectl, refused):
+    def run_as(user):
+        patch = {"spec": {"template": {"spec": {"securityContext": {"runAsUser": user}}}}}
+        kubectl("patch", "daemonset", "speaker", "-p", json.dumps(patch))
+
+    run_as(65532)
+    (line,) = refused("--yes")["refusals"]
+    assert "remove runAsUser from the Pod's securityContext" in line
+    run_as(None)
+
+
+def test_the_way_back_waits_until_metallbs_webhook_answers(plane, kubectl, apply):
+    (webhooks,) = (each for each in METALLB.objects() if "webhooks" in each)
+    pool = Ref(
+        "IPAddressPool", METALLB.namespace, kubectl.json("ipaddresspools")["items"][0]["metadata"]["name"]
+    )
+    move = Move(steps=[Step("wait", [Admitted(ref_of(webhooks), pool)])])
+
+    def pending(**changes):
+        for hook in webhooks["webhooks"]:
+            hook.update(changes)
+        apply(webhooks)
+        where = Where(kubeconfig=str(plane.kubeconfig))
+        try:
+            where.run(lambda client: Cluster(client, METALLB.namespace, 0, print).take(move, []))
+        except MigrateError as error:
+            return str(error)
+        return ""
+
+    try:
+        assert "has not written its certificate" in pending()
+        authority = make_certificate(["127.0.0.1"], datetime.now(UTC)).ca_pem
+        certified = webhooks["webhooks"][0]["clientConfig"] | {
+            "caBundle": b64encode(authority.encode()).decode()
+        }
+        eventually(
+            "the webhook is called", lambda: "failed calling webhook" in pending(clientConfig=certified)
+        )
+        eventually("the write is admitted", lambda: not pending(failurePolicy="Ignore"))
+    finally:
+        kubectl("delete", "validatingwebhookconfiguration", webhooks["metadata"]["name"])
 
 
 def test_every_missing_right_is_named(plane, kubectl, apply, refused):

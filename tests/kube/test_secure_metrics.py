@@ -203,6 +203,17 @@ def test_the_default_port_is_refused_while_another_daemon_set_has_it(plane, kube
     helm(*upgrade)
 
 
+def test_a_move_is_refused_while_another_daemon_set_has_the_plain_port(plane, kubectl):
+    helm = Helm("helm4", plane.directory, plane.kubeconfig, "crowded")
+    kubectl("create", "namespace", "crowded")
+    for text in (NEIGHBOUR.replace("neighbour", "metallb-speaker"), NEIGHBOUR.replace("9120", "7400")):
+        kubectl("apply", "--namespace=crowded", "--filename=-", stdin=text)
+    render = ("template", "metallb", CHART, "--dry-run=server", "--take-ownership", "--no-hooks")
+    refusal = helm(*render, "--set=prometheus.metricsPort=7400", fails=True)
+    assert "the DaemonSet crowded/neighbour has the nodes' port 7400" in refusal
+    helm(*render, "--set=prometheus.metricsPort=7401")
+
+
 def test_a_move_keeps_the_metrics_open_only_if_they_were(plane, kubectl):
     helm = Helm("helm4", plane.directory, plane.kubeconfig, "moved")
     kubectl("create", "namespace", "moved")

@@ -23,7 +23,6 @@ _HOPELESS: Final = frozenset(
     {"CrashLoopBackOff", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"}
 )
 _OF_RESOURCE: Final = re.compile(rf"{WHERE}: ({'|'.join(kind.name for kind in CONFIGURING)}) ")
-_WRITTEN_BY_METALLB: Final = "metallb.universe.tf/ip-allocated-from-pool"
 OF_SERVICE_LB: Final = ("svccontroller.k3s.cattle.io/svcname", "svccontroller.rke2.cattle.io/svcname")
 """The label of ServiceLB's DaemonSet for a Service, on k3s and on RKE2. The chart's NOTES.txt looks for them too."""
 
@@ -110,16 +109,12 @@ def of_configuration(planned: PlanResult) -> Iterator[str]:
             yield f"Service {shown(key)} would lose {few(allocation.released)}: {allocation.lost}"
 
 
-def remarks(planned: PlanResult) -> list[str]:
-    """Return the plan's errors and warnings, except about the annotation that MetalLB 0.13 wrote on every Service."""
-    return [line for line in planned.errors + planned.remarks if _WRITTEN_BY_METALLB not in line]
-
-
 def service_lb(daemon_sets: Collection[Tree]) -> list[str]:
-    """Return a warning if ServiceLB runs. `daemon_sets` are those with a label of OF_SERVICE_LB."""
-    if not daemon_sets:
+    """Return a warning if one of the cluster's DaemonSets is ServiceLB's."""
+    found = [tree for tree in daemon_sets if at(tree, "metadata", "labels").keys() & OF_SERVICE_LB]
+    if not found:
         return []
-    names = few(sorted(daemon_set["metadata"]["name"] for daemon_set in daemon_sets))
+    names = few(sorted(daemon_set["metadata"]["name"] for daemon_set in found))
     return [
         f"ServiceLB runs ({names}). It overwrites a Service's status at each change of its endpoints, "
         "so requests can fail during rollouts: turn it off, as docs/reference/k3s.md says"

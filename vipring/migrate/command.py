@@ -6,7 +6,7 @@ import sys
 from collections.abc import Awaitable, Callable
 from ipaddress import ip_network
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import msgspec
 import typer
@@ -25,13 +25,12 @@ from vipring.terminal import (
     print_json,
     tell,
 )
-
-if TYPE_CHECKING:
-    from vipring.kube.objects import Store
-    from vipring.migrate.rendered import Rendered
-    from vipring.migrate.shell import Cluster
-    from vipring.migrate.steps import Move, Skipped
-
+lazy from vipring import manifests
+lazy from vipring.kube.objects import Store, stored
+lazy from vipring.migrate import rendered
+lazy from vipring.migrate.script import Script
+lazy from vipring.migrate.shell import Cluster
+lazy from vipring.migrate.steps import Move, Skipped
 
 EXAMPLES = examples(
     "vipring migrate",
@@ -181,7 +180,9 @@ def migrate(
     end_as_interrupted()
     where = Where(kubeconfig=kubeconfig, context=context)
     status = 1
-    run = _Run(where, math.ceil(min(timeout_s, sys.maxsize)), image, back, skips, keep_helm, to=to)
+    run = _Run(
+        where, math.ceil(min(timeout_s, sys.maxsize)), image, skips, back=back, keep_helm=keep_helm, to=to
+    )
     try:
         run.where = locate(run.where, namespace, assume=tell)
         run.read()
@@ -216,8 +217,6 @@ def skips_of(
     admission: bool = False,
 ) -> Skipped:
     """Collect the values of the --skip flags. Exits if an address is invalid."""
-    from vipring.migrate.steps import Skipped
-
     return Skipped(
         nodes or (),
         peers or (),
@@ -251,9 +250,6 @@ def _settings(move: Move) -> str:
 
 def shipped() -> Store:
     """The objects of vipring's manifests. Raises MigrateError."""
-    from vipring import manifests
-    from vipring.kube.objects import stored
-
     try:
         texts = [manifests.path(name).read_text(encoding="utf-8") for name in ("crds.yaml", "vipring.yaml")]
     except FileNotFoundError as error:
@@ -261,27 +257,39 @@ def shipped() -> Store:
     return stored(tree for text in texts for tree in manifests.documents(text))
 
 
-class _Run(msgspec.Struct):
-    """One invocation of `vipring migrate`. Its methods can raise MigrateError or SourceError."""
+class _Run:
+    """One invocation of `vipring migrate`. Its methods can raise MigrateError or SourceError.
 
-    where: Where
-    timeout_s: int
-    image: str | None
-    back: bool
-    skipped: Skipped
-    keep_helm: bool = False
-    document: MigrateDocument = msgspec.field(default_factory=MigrateDocument)
-    way_out: str = "nothing was touched"
-    to: Path | None = None
-    rendered: Rendered | None = None
+    A Struct or a dataclass would evaluate the annotations of its fields, and so load the lazy imports even for --help.
+    """
+
+    def __init__(
+        self,
+        where: Where,
+        timeout_s: int,
+        image: str | None,
+        skipped: Skipped,
+        *,
+        back: bool,
+        keep_helm: bool,
+        to: Path | None,
+    ) -> None:
+        self.where = where
+        self.timeout_s = timeout_s
+        self.image = image
+        self.skipped = skipped
+        self.back = back
+        self.keep_helm = keep_helm
+        self.to = to
+        self.revision: rendered.Rendered | None = None
+        self.document = MigrateDocument()
+        self.way_out = "nothing was touched"
 
     def read(self) -> None:
         """Read the file of --to once, because it may be a pipe."""
-        from vipring.migrate import rendered
-
         if self.to:
             try:
-                self.rendered = rendered.read(str(self.to), self.to.read_bytes(), self.where.namespace)
+                self.revision = rendered.read(str(self.to), self.to.read_bytes(), self.where.namespace)
             except OSError as error:
                 raise MigrateError(f"--to: {self.to}: {error.strerror}") from None
 
@@ -293,7 +301,7 @@ class _Run(msgspec.Struct):
                 self.skipped,
                 back=self.back,
                 keep_helm=self.keep_helm,
-                to=self.rendered,
+                to=self.revision,
             )
         )
 
@@ -313,8 +321,6 @@ class _Run(msgspec.Struct):
             tell("nothing is left to do")
 
     def write(self, move: Move, directory: Path | None, *, printed: bool) -> None:
-        from vipring.migrate.script import Script
-
         script = Script(
             self.where.kubeconfig,
             directory,
@@ -374,8 +380,6 @@ class _Run(msgspec.Struct):
             )
 
     def _in_cluster[T](self, work: Callable[[Cluster], Awaitable[T]]) -> T:
-        from vipring.migrate.shell import Cluster
-
         return self.where.run(
             lambda client: work(Cluster(client, self.where.namespace, self.timeout_s, tell))
         )

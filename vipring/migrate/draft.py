@@ -187,7 +187,7 @@ class Draft:
         Until that server is ready, the API server rejects the speakers' FRRConfigurations.
         """
         title = f"Wait for the webhook in {wanted.ref}"
-        if self._from_file and FRR_K8S in wanted.ref.name:
+        if self._from_file:
             self.label_pods(wanted, controller_in)
             if self._differs(wanted):
                 title = f"Replace {wanted.ref}"

@@ -27,7 +27,7 @@ from vipring.kube.objects import (
     webhooks,
 )
 from vipring.kube.ringsecret import ring_secret
-from vipring.migrate import architectures, checks, release, rollouts, routers, values
+from vipring.migrate import architectures, checks, release, rollouts, routers, startup, values
 from vipring.migrate.metallb import (
     CRDS,
     FRR_K8S,
@@ -141,6 +141,8 @@ def prepare(
         _check_move(move, cluster, chart, speaker, skipped)
     if any(not workload.ours for workload in foreign):
         move.refusals += architectures.refusals(cluster, chart.pods, skipped_architectures, of_chart=True)
+        for part in sorted(chart.workloads.keys() - {"reporter"}):
+            move.refusals += [f"{part}.extraArgs: {line}" for line in startup.of_flags(chart.workloads[part])]
     if controller and not controller.ours:
         move.refusals += checks.of_controllers(cluster, controller)
 

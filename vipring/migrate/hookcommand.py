@@ -6,6 +6,7 @@ from typing import Final
 
 import msgspec
 import typer
+lazy import anyio
 
 from vipring.daemon import sandbox
 from vipring.kube.ringsecret import random_key
@@ -20,6 +21,11 @@ from vipring.migrate.command import (
 )
 from vipring.migrate.errors import MigrateError
 from vipring.terminal import fail, needs_linux, tell
+lazy from cluster.api.client import ApiClient
+lazy from cluster.errors import ClusterError
+lazy from vipring.migrate.hook import Chart
+lazy from vipring.migrate.hookcleanup import cleaning_up
+lazy from vipring.migrate.shell import Cluster
 
 _CHART: Final = "VIPRING_CHART"
 _TIMEOUT_S: Final = 60
@@ -40,14 +46,6 @@ def helm_hook(
     """
     if sys.platform != "linux":
         needs_linux("helm-hook", "the chart runs it in a Job: see `vipring help helm.md`")
-    import anyio
-
-    from cluster.api.client import ApiClient
-    from cluster.errors import ClusterError
-    from vipring.migrate.hook import Chart
-    from vipring.migrate.hookcleanup import cleaning_up
-    from vipring.migrate.shell import Cluster
-
     try:
         chart = msgspec.json.decode(os.environ.get(_CHART, ""), type=Chart)
     except msgspec.DecodeError as error:

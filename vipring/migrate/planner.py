@@ -8,7 +8,7 @@ from collections.abc import Collection
 from copy import deepcopy
 from typing import Final
 
-from cluster.config.resources.kinds import CONFIGURING, L2_STATUS, PEER
+from cluster.config.resources.kinds import CONFIGURING, L2_STATUS, PEER, POOL
 from cluster.text import few
 from controller.leaderelection import lease_name
 from vipring.kube.objects import (
@@ -24,11 +24,32 @@ from vipring.kube.objects import (
     ref_of,
     stored,
 )
-from vipring.migrate import architectures, checks, pruning, release, rendered, rollouts, routers, values
+from vipring.migrate import (
+    architectures,
+    checks,
+    pruning,
+    release,
+    rendered,
+    rollouts,
+    routers,
+    startup,
+    values,
+)
 from vipring.migrate.draft import Draft
 from vipring.migrate.errors import MigrateError
-from vipring.migrate.metallb import CRDS, SAVED, MetalLB, found_in, generations, saved, speakers, workloads
+from vipring.migrate.metallb import (
+    CRDS,
+    FRR_K8S,
+    SAVED,
+    MetalLB,
+    found_in,
+    generations,
+    saved,
+    speakers,
+    workloads,
+)
 from vipring.migrate.steps import (
+    Admitted,
     Clear,
     HandOver,
     Move,
@@ -84,9 +105,7 @@ def forward(
         rbac = release.folded(rbac, metallb)
     if not speaker.ours or not all(speaker_in(pod).ours for pod in speaker.pods(cluster).values()):
         move.refusals += routers.conflicts(cluster, metallb)
-    needed = [*rbac, *stored(metallb.rbac), *of_kind(shipped, CRD)]
-    for workload in (speaker, controller, metallb.speaker, metallb.controller):
-        needed += pruning.needed_by(workload)
+    needed = [*rbac, *stored(metallb.rbac), *of_kind(shipped, CRD), *_needed(speaker, controller, metallb)]
     tools = pruning.managers(cluster[ref] for ref in needed if ref in cluster)
     # With --keep-helm the release stays in Git, so Argo CD and Flux need not be kept from pruning its objects.
     guarded = [] if keep_helm else tools
@@ -100,6 +119,7 @@ def forward(
     new_speaker = _convert_and_note(Workload(protected(speaker.tree)), shipped, image, move.notes)
     new_controller = _convert_and_note(Workload(protected(controller.tree)), shipped, image, move.notes)
     move.rollouts = rollouts.of_migration(cluster, [new_controller, new_speaker], metallb.frr_daemons)
+    move.refusals += startup.refusals(cluster, new_speaker, new_controller)
     if before is None:
         move.refusals += [f"{ref} is not MetalLB's, and vipring needs its name: rename it" for ref in taken]
         draft.step(f"Save MetalLB's objects in the Secret {SAVED}", draft.put([metallb.secret()]))
@@ -111,6 +131,7 @@ def forward(
             *_notes(metallb, speaker, tools, keep_helm=keep_helm),
             *routers.notes(cluster, metallb),
             *values.notes(metallb),
+            *rollouts.all_at_once(speaker),
         ]
     if release.from_chart(metallb.daemon_set) and (keep_helm or not speaker.ours):
         move.helm_values = values.needed(cluster, metallb, new_speaker)
@@ -173,8 +194,9 @@ def back(
         _undo_other_file(draft, metallb, to)
     missing = [tree for tree in (*metallb.leftovers, *metallb.frr_daemons) if ref_of(tree) not in cluster]
     draft.step(f"Bring back {few(map(str, reversed(stored(missing))))}", draft.put(missing))
-    for server in map(Workload, of_kind(stored(metallb.leftovers), "Deployment").values()):
-        draft.restore_webhook_server(server)
+    for ref, tree in of_kind(stored(metallb.leftovers), "Deployment").items():
+        if FRR_K8S in ref.name:
+            draft.restore_webhook_server(Workload(tree))
     draft.restore_speakers(skipped, troubled)
     if Ref(CRD, "", Ref(L2_STATUS.name).resource) in stored(metallb.crds).keys() & cluster.keys():
         # Delete the ServiceL2Status objects. A MetalLB 0.14 speaker would try to update an object written for another
@@ -197,11 +219,24 @@ def back(
     draft.step("Take away the rights and objects that only vipring needed", actions)
     successor = release.applier(workloads(cluster, namespace)[0].tree) if to else ""
     draft.give_back([HandOver(ref, successor) for ref in to.objects] if to else [])
+    if to and to.has_resources:
+        # Helm 4 writes every resource of the release in a rollback, even an unchanged one, and each write needs it.
+        pools = sorted(of_kind(cluster, POOL.name))[:1]
+        draft.step(
+            "Wait until MetalLB's webhook answers",
+            [Admitted(ref, pool) for ref in stored(metallb.webhooks) for pool in pools],
+        )
     return draft.move
 
 
 def _convert_and_note(old: Workload, shipped: Store, image: str | None, notes: list[str]) -> Workload:
     return convert_and_note(old, Workload(shipped[Ref(old.ref.kind, _SHIPPED_IN, old.part)]), image, notes)
+
+
+def _needed(speaker: Workload, controller: Workload, metallb: MetalLB) -> list[Ref]:
+    """Return the objects without which the running or the saved workloads could not start."""
+    both = (speaker, controller, metallb.speaker, metallb.controller)
+    return [ref for workload in both for ref in pruning.needed_by(workload)]
 
 
 def _hide_release(draft: Draft, metallb: MetalLB, *, note_if_absent: bool) -> None:

@@ -58,10 +58,14 @@ _OF_METALLB: Final = re.compile(r"frr-?k8s|frr-startup|metallb-excludel2|metallb
 
 
 class Rendered(NamedTuple):
-    """The objects of a release of MetalLB, and the name of their file."""
+    """The objects of a release of MetalLB, and the name of their file.
+
+    `has_resources` means that the release also holds a pool or another `metallb.io` resource, which is left to Helm.
+    """
 
     name: str
     objects: Store
+    has_resources: bool = False
 
     def refusals(self, cluster: Store, namespace: str) -> Iterator[str]:
         """Yield the reasons why the MetalLB in this manifest cannot replace the running speakers."""
@@ -163,7 +167,10 @@ def read(name: str, data: bytes, namespace: str) -> Rendered:
         ) from None
     except AttributeError, KeyError, TypeError:
         raise MigrateError(f"{name}: an object is incomplete; allowed: all that {HOW} prints") from None
-    return Rendered(name, objects)
+    # What an umbrella chart has in other namespaces is not MetalLB's, and is left to Helm.
+    own = {ref: tree for ref, tree in objects.items() if ref.namespace in ("", namespace)}
+    versions = (str(tree.get("apiVersion")) for tree in trees if isinstance(tree, dict))
+    return Rendered(name, own, any(version.startswith(f"{GROUP}/") for version in versions))
 
 
 def _check(objects: Store, namespace: str) -> None:

@@ -1,7 +1,7 @@
 """Works out which Pods an installation, upgrade or migration creates, and which old Pods they replace. Pure."""
 
 import math
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from copy import deepcopy
 from typing import NamedTuple
 
@@ -63,6 +63,16 @@ def of_chart(cluster: Store, wanted: dict[str, Workload]) -> list[Rollout]:
         elif rollout.replicas > _replicas(cluster, part, live):
             found.append(rollout._replace(unavailable=rollout.replicas))
     return found
+
+
+def all_at_once(speaker: Workload) -> Iterator[str]:
+    """Yield a note if Kubernetes would end all speakers together. The chart's NOTES.txt has the same for its values."""
+    strategy = at(speaker.tree, "spec", "updateStrategy")
+    if strategy.get("type") != "OnDelete" and at(strategy, "rollingUpdate").get("maxUnavailable") == "100%":
+        yield (
+            f"{speaker.ref} keeps maxUnavailable: 100%. This command replaces one speaker at a time, but a restart "
+            "or a Helm upgrade ends all at once, and new clients then reach no address: set it to 1 or 10%"
+        )
 
 
 def _template(workload: Workload) -> Tree:

@@ -127,7 +127,20 @@ class Established:
     node: str
 
 
-Action = Put | Create | HandOver | Patch | Delete | Clear | Observed | End | Gone | Ready | Established
+@dataclass(frozen=True, slots=True)
+class Admitted:
+    """Wait until MetalLB's `webhooks` have their certificate, and answer a dry run of an update of `pool`.
+
+    MetalLB's controller can be ready a minute earlier, because the kubelet mounts a new certificate late.
+    """
+
+    webhooks: Ref
+    pool: Ref
+
+
+Action = (
+    Put | Create | HandOver | Patch | Delete | Clear | Observed | End | Gone | Ready | Established | Admitted
+)
 
 
 class Step(NamedTuple):
@@ -215,12 +228,7 @@ def rights(action: Action) -> Iterator[Right]:
     """Yield the RBAC permissions that an action needs, in addition to read access for planning."""
     match action:
         case Put(tree, new):
-            ref = ref_of(tree).collection
-            yield from (Right(verb, ref) for verb in ("get", "create" if new else "update"))
-            if ref.kind in ROLES:
-                yield Right("escalate", ref)
-            if ref.kind in BINDINGS:
-                yield Right("bind", Ref(tree["roleRef"]["kind"], ref.namespace))
+            yield from _rights_to_put(tree, new=new)
         case Create(tree):
             yield Right("create", ref_of(tree).collection)
         case HandOver(ref):
@@ -239,5 +247,16 @@ def rights(action: Action) -> Iterator[Right]:
             yield Right("list", Ref("Pod", pods.namespace))
         case Established(namespace):
             yield from (Right("list", Ref(SESSION_STATE, namespace)), Right("patch", Ref(NODE_STATE)))
+        case Admitted(webhooks, pool):
+            yield from (Right("get", webhooks.collection), Right("patch", pool.collection))
         case Ready(pods, _, port):
             yield from [Right("get", Ref("Pod", pods.namespace), "proxy")] * bool(port)
+
+
+def _rights_to_put(tree: Tree, *, new: bool) -> Iterator[Right]:
+    ref = ref_of(tree).collection
+    yield from (Right(verb, ref) for verb in ("get", "create" if new else "update"))
+    if ref.kind in ROLES:
+        yield Right("escalate", ref)
+    if ref.kind in BINDINGS:
+        yield Right("bind", Ref(tree["roleRef"]["kind"], ref.namespace))

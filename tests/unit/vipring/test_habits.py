@@ -251,6 +251,13 @@ def test_only_the_typed_command_is_imported(entry, words, commands):
 
 
 @pytest.mark.system
+def test_the_help_of_migrate_loads_nothing_that_plans_a_move():
+    command = [sys.executable, "-X", "importtime", "-m", "vipring", "migrate", "--help"]
+    done = subprocess.run(command, capture_output=True, text=True, check=True)
+    assert set(re.findall(r"\bvipring\.migrate\.(\w+)", done.stderr)) <= {"command", "errors"}
+
+
+@pytest.mark.system
 def test_a_plan_from_files_imports_nothing_that_collects_from_a_cluster():
     script = (
         "import atexit, sys; atexit.register(lambda: print(*sys.modules, file=sys.stderr))\n"

@@ -1,5 +1,6 @@
 """Objects like those that MetalLB 0.13 to 0.16 installs: their names, labels, flags and variables, and little else."""
 
+import base64
 import json
 from dataclasses import dataclass
 
@@ -14,6 +15,7 @@ KINDS_SINCE = {
     "ConfigurationState": 16,
 }
 READ = ["get", "list", "watch"]
+KEY = base64.b64encode(b"twenty-two-characters-").decode()
 
 
 def thing(kind, namespace, name, /, meta=(), **fields):
@@ -72,9 +74,7 @@ class Installation:
         found = [
             *self._rbac(),
             thing("ConfigMap", space, "metallb-excludel2", data=excluded),
-            thing(
-                "Secret", space, self.name("memberlist"), stringData={"secretkey": "twenty-two-characters-"}
-            ),
+            thing("Secret", space, self.name("memberlist"), data={"secretkey": KEY}),
             thing("Secret", space, "metallb-webhook-cert"),
             self._speaker(),
             self._controller(),

@@ -1,6 +1,5 @@
 """Clusters before, during and after a migration, and the plans for them."""
 
-from base64 import b64encode
 from functools import cache
 
 from tests.edits import edited
@@ -51,24 +50,15 @@ def added(kind, name, meta=(), **fields):
     return {f"{kind} {name}": thing(kind, "lb", name, meta, **fields)}
 
 
-def _paper(metallb):
-    """Return a cluster with this installation, whose ring's Secret is as the API server stores it."""
-    paper = Paper(metallb)
-    secret = paper.objects[metallb.ref("Secret", "memberlist")]
-    secret["data"] = {key: b64encode(text.encode()).decode() for key, text in secret["stringData"].items()}
-    del secret["stringData"]
-    return paper
-
-
 @cache
 def installed(metallb):
-    return _paper(metallb).objects
+    return Paper(metallb).objects
 
 
 @cache
 def migrated(metallb, until="", *, keep_helm=False):
     """Return the objects after a migration, or after its steps up to the one whose title contains `until`."""
-    paper = _paper(metallb)
+    paper = Paper(metallb)
     for step in forward(paper.objects, keep_helm=keep_helm).steps:
         paper.take(step.actions)
         if until and until in step.title:

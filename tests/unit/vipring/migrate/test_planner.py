@@ -498,7 +498,7 @@ def test_no_note_on_the_annotation_that_metallb_wrote_itself():
             "Service", name, meta={"annotations": {f"metallb.universe.tf/{name}": "pool"}}, spec=SERVICE
         )
     objects = load([("cluster", json.dumps({"kind": "List", "items": list(paper.objects.values())}))])
-    (note,) = (line for line in checks.remarks(plan(objects, namespace=SPACE)) if "deprecated" in line)
+    (note,) = (line for line in plan(objects, namespace=SPACE).remarks if "deprecated" in line)
     assert note.endswith("address-pool")
 
 

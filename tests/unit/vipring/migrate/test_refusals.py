@@ -10,7 +10,17 @@ from tests.unit.vipring.migrate.installations import Installation, thing
 from tests.unit.vipring.migrate.paper import SHIPPED, Paper
 from vipring.kube.objects import Ref, stored
 from vipring.kube.pods import RunningPod
-from vipring.migrate import admission, architectures, checks, quantities, quotas, release, rollouts, values
+from vipring.migrate import (
+    admission,
+    architectures,
+    checks,
+    quantities,
+    quotas,
+    release,
+    rollouts,
+    startup,
+    values,
+)
 from vipring.migrate.hook import Chart, prepare
 from vipring.migrate.metallb import MetalLB
 from vipring.migrate.workloads import Workload, convert_and_note
@@ -178,3 +188,127 @@ def test_the_users_frr_configurations_are_at_risk_only_with_the_releases_own_frr
         paper.add("FRRConfiguration", name)
     lines = release.of_frr_k8s(paper.objects, MetalLB(paper.speaker.tree, {}), paper.speaker)
     assert [line.partition(" would be deleted ")[0] for line in lines] == doomed
+
+
+RAW = {"capabilities": {"drop": ["ALL"], "add": ["NET_RAW"]}}
+OF_POD = "from the Pod's securityContext"
+OF_CONTAINER = "the securityContext of the container speaker"
+
+
+@pytest.mark.parametrize(
+    ("of_pod", "of_container", "edit"),
+    [
+        ({"runAsNonRoot": True, "runAsUser": 65532}, RAW, f"remove runAsNonRoot and runAsUser {OF_POD}"),
+        ({"runAsNonRoot": True}, RAW | {"runAsUser": 0}, f"remove runAsNonRoot {OF_POD}"),
+        ({}, RAW | {"runAsNonRoot": True}, f"remove runAsNonRoot from {OF_CONTAINER}"),
+        ({}, {"privileged": True, "runAsUser": 7}, f"remove runAsUser from {OF_CONTAINER}"),
+        (
+            {"runAsUser": 7},
+            RAW | {"runAsUser": 8},
+            f"remove runAsUser {OF_POD}, and runAsUser from {OF_CONTAINER}",
+        ),
+        ({}, {"capabilities": {"drop": ["ALL"]}}, f"put it into capabilities.add in {OF_CONTAINER}"),
+        ({}, {"capabilities": {"drop": ["ALL"], "add": ["ALL"]}}, f"into capabilities.add in {OF_CONTAINER}"),
+        (
+            {},
+            {"capabilities": {"drop": ["NET_RAW"], "add": ["ALL"]}},
+            f"move it from capabilities.drop to capabilities.add in {OF_CONTAINER}",
+        ),
+        ({"runAsNonRoot": True, "runAsUser": 7}, RAW | {"runAsNonRoot": False, "runAsUser": 0}, None),
+        ({"runAsUser": 0, "fsGroup": 7}, {"capabilities": {"add": ["ALL"]}}, None),
+        ({}, {"privileged": True, "capabilities": {"drop": ["ALL"]}}, None),
+    ],
+)
+def test_a_speaker_that_could_not_start_is_refused_with_its_edit(of_pod, of_container, edit):
+    paper = Paper(Installation())
+    paper.speaker.pod["securityContext"] = of_pod
+    paper.speaker.container["securityContext"] = deepcopy(of_container)
+    ending = f"{edit}, with `kubectl edit daemonset speaker -n {SPACE}`"
+    assert [line.endswith(ending) for line in paper.forward().refusals] == ([True] if edit else [])
+
+
+@pytest.mark.parametrize(("runtime", "refused"), [("containerd://2.1.4", False), ("cri-o://1.34.0", True)])
+def test_the_default_capabilities_depend_on_the_runtime(runtime, refused):
+    paper = Paper(Installation())
+    paper.speaker.container["securityContext"] = {"readOnlyRootFilesystem": True}
+    node = paper.objects[Ref("Node", "", "n2")]
+    node["status"] = node["status"] | {"nodeInfo": {"containerRuntimeVersion": runtime}}
+    assert ["NET_RAW" in line for line in paper.forward().refusals] == [True] * refused
+
+
+def test_a_controller_that_must_not_be_root_needs_a_user():
+    paper = Paper(Installation())
+    paper.controller.pod["securityContext"] = {"runAsNonRoot": True}
+    (line,) = paper.forward().refusals
+    assert "add runAsUser: 65534" in line
+    # OpenShift's admission gives each Pod a user.
+    (pod,) = paper.controller.pods(paper.objects).values()
+    pod["spec"]["containers"][0]["securityContext"] = {"runAsUser": 1000680000}
+    assert paper.forward().refusals == []
+
+
+@pytest.mark.parametrize(
+    ("flag", "host", "said"),
+    [
+        ("--gratuitous-arp-interval=-5", None, "would not start: --gratuitous-arp-interval"),
+        ("--gratuitous-arp-interval=$(INTERVAL)", None, None),
+        ("--ml-bindport=7472", None, "set the flag --port to a free one"),
+        ("--host=127.0.0.2", None, "remove --host or METALLB_HOST"),
+        ("--log-level=info", "localhost", "remove --host or METALLB_HOST"),
+        ("--host=localhost", None, None),
+    ],
+)
+def test_a_setting_under_which_no_speaker_would_become_ready(flag, host, said):
+    paper = Paper(Installation())
+    paper.speaker.container["args"].append(flag)
+    if host:
+        paper.speaker.container["env"].append({"name": "METALLB_HOST", "value": host})
+    assert [said in line for line in paper.forward().refusals] == ([True] if said else [])
+
+
+def test_the_hook_refuses_a_move_with_a_flag_that_vipring_lacks():
+    paper = Paper(Installation(16, True))
+    chart = chart_for(paper)
+    chart.speaker.container["args"] += ["--help", "--no-such-flag=1"]
+    (line,) = (line for line in prepare(paper.objects, chart, "").refusals if "extraArgs" in line)
+    assert line.startswith(
+        "speaker.extraArgs: vipring's speaker would not start: --no-such-flag: unknown flag"
+    )
+
+
+def test_the_rings_secret_must_still_have_the_key_that_is_mounted():
+    paper = Paper(Installation())
+    secret = Ref("Secret", SPACE, "memberlist")
+    paper.objects[secret]["data"] = {"other": "a2V5"}
+    (line,) = paper.forward().refusals
+    assert line.startswith("Secret memberlist has no key secretkey")
+    paper.speaker.pod["volumes"][0]["secret"]["items"] = [{"key": "other", "path": "secretkey"}]
+    assert paper.forward().refusals == []
+    del paper.objects[secret]
+    (line,) = paper.forward().refusals
+    assert line.startswith("Secret memberlist does not exist")
+
+
+@pytest.mark.parametrize(
+    ("pod", "port", "refused"),
+    [
+        ({"hostNetwork": True}, {"containerPort": 7472}, True),
+        ({}, {"containerPort": 80, "hostPort": 7472}, True),
+        ({}, {"containerPort": 7472}, False),
+        ({"hostNetwork": True}, {"containerPort": 7472, "protocol": "UDP"}, False),
+        ({"hostNetwork": True, "nodeSelector": {"zone": "other"}}, {"containerPort": 7472}, False),
+    ],
+)
+def test_another_daemon_set_has_the_port_that_is_new_on_the_nodes(pod, port, refused):
+    paper = Paper(Installation(16))
+    template = {"spec": pod | {"containers": [{"name": "main", "ports": [port]}]}}
+    other = thing("DaemonSet", "other", "exporter", spec={"template": template})
+    lines = startup.of_host_ports(paper.objects, chart_for(paper).speaker, [paper.speaker.tree, other])
+    assert ["other/exporter has the nodes' port 7472" in line for line in lines] == [True] * refused
+
+
+@pytest.mark.parametrize(("limit", "noted"), [("100%", True), ("10%", False), (1, False)])
+def test_a_note_names_the_price_of_replacing_all_speakers_at_once(limit, noted):
+    paper = Paper(Installation())
+    paper.speaker.tree["spec"]["updateStrategy"] = {"rollingUpdate": {"maxUnavailable": limit}}
+    assert any("ends all at once" in note for note in paper.forward().notes) == noted

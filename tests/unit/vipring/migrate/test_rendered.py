@@ -11,7 +11,7 @@ from vipring.kube.objects import WEBHOOKS, Ref, of_kind, stored
 from vipring.migrate import planner, rendered
 from vipring.migrate.errors import MigrateError
 from vipring.migrate.metallb import OLD_POOLS
-from vipring.migrate.steps import Delete, HandOver
+from vipring.migrate.steps import Admitted, Delete, HandOver
 
 NATIVE = Installation(16, True, "native", "lb")
 WITH_FRR_K8S = Installation(16, True, "frr-k8s", "lb")
@@ -74,6 +74,28 @@ def test_another_config_map_of_the_same_release_is_not_corrected():
     paper.add("ConfigMap", "ingress", meta=RELEASE, data={"a": "new"})
     to = manifest(NATIVE, thing("ConfigMap", "lb", "ingress", data={"a": "old"}))
     assert list(rendered.outdated(paper.objects, to.metallb(paper.objects, "lb"))) == []
+
+
+def back_to_umbrella(*own):
+    paper = Paper(NATIVE)
+    to = rendered.read("file", text(*NATIVE.crds(), *NATIVE.objects(), *own), "lb")
+    return planner.back(paper.objects, "lb", SHIPPED, to=to).actions
+
+
+def test_the_way_back_waits_for_the_webhook_only_if_helm_will_need_it():
+    assert not any(isinstance(action, Admitted) for action in back_to_umbrella())
+    *_, last = back_to_umbrella(thing("L2Advertisement", "lb", "own"))
+    assert (last.webhooks.name, last.pool.kind) == ("metallb-webhook-configuration", "IPAddressPool")
+
+
+def test_an_umbrella_charts_other_workloads_are_not_waited_for():
+    template = {"metadata": {"labels": {"app": "web"}}, "spec": {"containers": [{"name": "web"}]}}
+    spec = {"replicas": 0, "selector": {"matchLabels": {"app": "web"}}, "template": template}
+    beside = thing("Deployment", "lb", "web", spec=spec)
+    elsewhere = [thing("Deployment", "shop", "web", spec=spec), thing("Secret", "shop", "filled-later")]
+    more = [each for each in back_to_umbrella(beside, *elsewhere) if each not in back_to_umbrella()]
+    assert [type(action).__name__ for action in more] == ["Put", "HandOver"]
+    assert more[1].ref == Ref("Deployment", "lb", "web")
 
 
 def test_the_fields_go_to_whoever_applies_the_speakers():

@@ -247,15 +247,6 @@ def test_a_rollback_waits_for_each_webhook_server_that_is_not_ready():
     ]
 
 
-def test_a_rollback_to_a_file_does_not_replace_another_deployment_of_an_umbrella_chart():
-    paper = Paper(NATIVE)
-    draft = Draft(paper.objects, installed(paper), from_file=True)
-    other = deepcopy(paper.controller)
-    other.container["image"] = "other"
-    draft.restore_webhook_server(other)
-    assert draft.move.steps == []
-
-
 def test_a_resumed_migration_gives_the_speakers_the_controllers_image():
     paper = Paper(NATIVE)
     for step in paper.forward("mirror/vipring:1").steps:
