@@ -25,7 +25,7 @@ from bench.relay_verdict import CLUSTERS, FIRST_NODE, decider_of, member
 from chaos import released
 from gossip.member import MemberState
 from speaker.relay.core import RelayCore
-from vipring.daemon.entry import tune_garbage_collector  # 0.10.0, which this also measures, has it only there
+from vipring.daemon.imports import tune_garbage_collector
 
 RELEASE_NAME: Final = released.VERSIONS[released.LATEST]
 MAX_RATIO: Final = 1.1

@@ -42,7 +42,7 @@ from speaker.decide.decider import Decider
 from speaker.relay.core import RelayCore
 from speaker.relay.probing.endpoints import CONTROLLER
 from speaker.relay.probing.verdicts import NeighbourChanged, State
-from vipring.daemon.entry import tune_garbage_collector  # 0.10.0, which this also measures, has it only there
+from vipring.daemon.imports import tune_garbage_collector
 
 CLUSTERS: Final = ((4, 4), (50, 3), (200, 3))
 """Nodes, and replicas of each Service."""

@@ -183,7 +183,7 @@ class Shortlist:
             return members
         if (candidates := self._rule.candidates) is not None:
             # Keep nodes that are not allowed to announce the address only to pad the relay group to SMALL members.
-            # Speakers of 0.10.0 pad no further, and all speakers of a ring must compute the same group.
+            # All speakers of a ring must compute the same group, also beside those of the latest release.
             ranked = sorted(members, key=lambda node: node not in candidates and node in self._uncounted)
             members = tuple(ranked[: max(SMALL, len(candidates.intersection(members)))])
         former = (node for node in self._former if node in self._nodes and node not in members)

@@ -366,7 +366,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: reporter
-        image: registry.invalid/vipring:v0.11.0
+        image: registry.invalid/vipring:v0.12.0
         imagePullPolicy: IfNotPresent
         args: [reporter, --port=7472, --speaker-port=7472]
         env:

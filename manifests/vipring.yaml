@@ -260,7 +260,7 @@ spec:
       - {key: node-role.kubernetes.io/control-plane, operator: Exists, effect: NoSchedule}
       containers:
       - name: speaker
-        image: registry.invalid/vipring:v0.11.0
+        image: registry.invalid/vipring:v0.12.0
         imagePullPolicy: IfNotPresent
         # kubeadm labels its control-plane nodes exclude-from-external-load-balancers; the last flag lets them announce.
         args: [speaker, --port=7472, --config=config, --ignore-exclude-lb=control-plane]
@@ -368,7 +368,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: controller
-        image: registry.invalid/vipring:v0.11.0
+        image: registry.invalid/vipring:v0.12.0
         imagePullPolicy: IfNotPresent
         args: [controller, --port=7472, --config=config, --require-lease]
         env:

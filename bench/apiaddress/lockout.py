@@ -105,9 +105,9 @@ def await_address(server: Server) -> None:
     server.reconcile_service_lb()
 
 
-def use_last_release(server: Server, *values: str) -> None:
-    """Switch to the chart of the last release, with only these values."""
-    chart = released.sources(released.LATEST) / "manifests" / "chart"
+def use_chart_without_class(server: Server, *values: str) -> None:
+    """Switch to the chart of 0.10.0, whose Service has no class, with only these values."""
+    chart = released.sources(released.V0_10_0) / "manifests" / "chart"
     server.helm("upgrade", RELEASE, str(chart), "--reset-values", *values)
 
 
@@ -121,14 +121,14 @@ def apply_rendered_service(server: Server, *values: str) -> None:
 def check_one_value(server: Server, checks: Checks, distribution: str) -> None:
     """The address's value alone must leave the port open beside a running ServiceLB, however it is set."""
 
-    def upgrade_last_release() -> None:
-        use_last_release(server)
+    def upgrade_chart_without_class() -> None:
+        use_chart_without_class(server)
         server.helm(*_SET_ADDRESS)
 
     ways: dict[str, Callable[[], object]] = {
         "`helm template`": lambda: apply_rendered_service(server),
         "Helm": lambda: server.helm(*_UPGRADE, _VALUE),
-        "--reuse-values from the last release": upgrade_last_release,
+        "--reuse-values from 0.10.0": upgrade_chart_without_class,
     }
     server.turn_service_lb_on(distribution)
     for way, set_value in ways.items():
@@ -143,8 +143,8 @@ def check_one_value(server: Server, checks: Checks, distribution: str) -> None:
 
 
 def check_service_without_class(server: Server, checks: Checks) -> None:
-    """The last release's Service has no class. No upgrade may delete or replace it."""
-    use_last_release(server, _VALUE)
+    """The Service of 0.10.0 has no class. No upgrade may delete or replace it."""
+    use_chart_without_class(server, _VALUE)
     await_address(server)
     identity = ("get", _SERVICE, "--output=jsonpath={.metadata.uid} {.spec.loadBalancerClass}")
     before = server.kubectl(*identity)
@@ -196,7 +196,7 @@ def provide_programs() -> None:
     for name in ("etcd", "kube-apiserver", "kube-controller-manager"):
         program(name)
     provide_kubeadm()
-    released.sources(released.LATEST)
+    released.sources(released.V0_10_0)
     tool("helm4")
     tool("kubectl")
 

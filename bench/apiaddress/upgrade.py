@@ -100,7 +100,13 @@ async def change_class(trial: Trial) -> None:
     """
     operator = Operator(trial, trial.lab.node_address(SERVERS[-1]))
     steps = {
-        "The Service gets its class": ("upgrade", RELEASE, _CHART, "--reuse-values"),
+        "The Service gets its class": (
+            "upgrade",
+            RELEASE,
+            _CHART,
+            "--reuse-values",
+            "--set=apiServer.ownClass=true",
+        ),
         "Helm rolls back from the class": ("rollback", RELEASE, "1"),
     }
     for event, step in steps.items():
@@ -117,7 +123,7 @@ async def change_class(trial: Trial) -> None:
 
 async def play(logs: Path | None, results: list[Result], *, own_class: bool) -> None:
     """Play all steps in one lab, and add their rows to `results`."""
-    values = ["--set=apiServer.ownClass=true"] if own_class else []
+    values = [] if own_class else ["--set=apiServer.ownClass=false"]
     async with running_trial(await build_image(), results, logs, released.LATEST, values) as trial:
         await trial.settle()
         await there_and_back(trial, own_class=own_class)

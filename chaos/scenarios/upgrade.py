@@ -2,18 +2,12 @@
 
 import time
 from functools import partial
-from typing import Final
-
-import msgspec
 
 from chaos import install, released
 from chaos.scenarios.acts.pods import speakers_rolled
 from chaos.scenarios.model import ALWAYS, Scenario
-from chaos.stage import Stage, until
+from chaos.stage import Stage
 from vipring import manifests
-
-_EXCLUDE_LABEL: Final = "node.kubernetes.io/exclude-from-external-load-balancers"
-_MOVED_WITHIN_S: Final = 20.0
 
 
 async def _use(stage: Stage, manifest: str) -> None:
@@ -30,39 +24,11 @@ async def _use_today(stage: Stage, _node: str) -> None:
     await _use(stage, install.vipring())
 
 
-async def _exclude(stage: Stage, node: str, value: str | None) -> None:
-    labels = {"metadata": {"labels": {_EXCLUDE_LABEL: value}}}
-    await stage.lab.api.patch(f"/api/v1/nodes/{node}", labels, msgspec.Raw)
-
-
-async def _all_agree(stage: Stage, node: str, *, owns: bool) -> None:
-    """Wait until every speaker says that the node owns addresses, or that it owns none."""
-
-    async def agreed() -> bool:
-        statuses = (await stage.statuses(stage.nodes)).values()
-        return all(any(vip.owner == node for vip in status.vips) == owns for status in statuses)
-
-    await until(f"the labelled {node} owns {'no' if owns else 'an'} address", agreed, _MOVED_WITHIN_S)
-
-
-async def _prepare(stage: Stage, node: str) -> None:
-    """Run the release, and give the owner the exclude label, which only the current manifest honours on a worker."""
-    await _use_release(stage, node)
-    await _exclude(stage, node, "")
-
-
-async def _restore(stage: Stage, node: str) -> None:
-    await _exclude(stage, node, None)
-    await _use_today(stage, node)
-
-
 async def _there_and_back(stage: Stage, node: str) -> float:
     started = time.monotonic()
     await _use_today(stage, node)
     stage.scene.facts["upgraded_s"] = time.monotonic() - started
-    await _all_agree(stage, node, owns=False)
     await _use_release(stage, node)
-    await _all_agree(stage, node, owns=True)
     stage.scene.facts["rolled_s"] = time.monotonic() - started
     return started
 
@@ -73,9 +39,9 @@ SCENARIO = Scenario(
         f"an upgrade from {released.VERSIONS[released.LATEST]}, "
         "and its rollback: speakers of both versions share the ring"
     ),
-    before=_prepare,
+    before=_use_release,
     fault=_there_and_back,
-    after=_restore,
+    after=_use_today,
     detected_by=frozenset({"memberLeft", "memberDead"}),
     images=partial(released.images, released.LATEST),
     rate=1000.0,

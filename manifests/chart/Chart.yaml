@@ -4,5 +4,5 @@ description: Load balancer for bare-metal Kubernetes. Installs vipring, or takes
 type: application
 keywords: [load-balancer, bare-metal, metallb, arp, bgp]
 # Both follow vipring/__init__.py.
-version: 0.11.0
-appVersion: v0.11.0
+version: 0.12.0
+appVersion: v0.12.0

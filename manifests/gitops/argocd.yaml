@@ -24,7 +24,7 @@ spec:
     # Beside `chart`, the address has no oci://.
     repoURL: registry.example/you/charts    # changed
     chart: metallb
-    targetRevision: 0.11.0    # changed
+    targetRevision: 0.12.0    # changed
     helm:
       releaseName: metallb
       valuesObject:

@@ -22,7 +22,7 @@ spec:
     spec:
       # Flux uninstalls the release when this name changes.
       chart: metallb
-      version: 0.11.0    # changed
+      version: 0.12.0    # changed
       sourceRef:
         kind: HelmRepository
         name: vipring    # changed

@@ -7,7 +7,7 @@ metadata:
   namespace: kube-system
 spec:
   chart: oci://registry.example/you/charts/metallb    # changed
-  version: 0.11.0    # changed
+  version: 0.12.0    # changed
   # Keep this on the way back too. By default, a failed upgrade uninstalls the release.
   failurePolicy: abort    # changed
   targetNamespace: metallb-system

@@ -78,7 +78,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
       - name: create-secret
-        image: registry.invalid/vipring:v0.11.0
+        image: registry.invalid/vipring:v0.12.0
         imagePullPolicy: IfNotPresent
         args: [create-secret, --namespace=$(POD_NAMESPACE)]
         env:

@@ -281,7 +281,7 @@ async def test_a_long_remedy_fits_and_links_to_the_manual_and_a_full_pool_says_s
     forged = 'a\\" or " docs/reference/relay.md `rm -r` "'
     finding = replace(
         document.findings[0],
-        # A controller of 0.10.0 does not escape the annotation that it repeats.
+        # In an old bundle, the controller has not escaped the annotation that it repeats.
         cause=f'unknown pool "{forged}"',
         remedy=(
             f"Create {in_quotes(forged)}, unlike http://a.test/docs/reference/relay.md. "

@@ -1,7 +1,7 @@
-"""What speakers of 0.10.0 send each other, byte for byte: they share a ring and a segment with today's."""
+"""What speakers of 0.11.0 send each other, byte for byte: they share a ring and a segment with today's."""
 
 from dataclasses import replace
-from ipaddress import ip_network
+from ipaddress import ip_interface, ip_network
 
 import msgpack
 import pytest
@@ -48,27 +48,33 @@ def test_signed_frames(kind, flags, nonce, trailer):
 
 SEGMENT = ip_network("198.18.1.0/24")
 API_ADDRESS = ip_network("2001:2::1/128")
-HEALTHY = Meta(software="vipring", version="0.10.0", instance=NONCE, order="current")
+HEALTHY = Meta(software="vipring", version="0.11.0", instance=NONCE, order="current")
 EVERY_FIELD = replace(
     HEALTHY,
     order_given=True,
     ignores_label=True,
     always_ignores_label=True,
     label_inherited=True,
+    workers_last=True,
     heeds_cordon=True,
-    lost=(API_ADDRESS,),
+    lost=(SEGMENT, API_ADDRESS),
+    without_interface=frozenset({SEGMENT}),
     api_yielded=(API_ADDRESS,),
     relays=(4, 6),
     unproven=(7,),
+    unrelayed=(6,),
     kube_proxy=(4,),
+    fixed=(ip_interface("198.18.0.11/24"),),
+    starting=True,
     waiting=True,
     gave_up=True,
     segments=(b"pool",),
     lossy=True,
     lossy_peer=9,
     api_unready=True,
+    api_unchecked=True,
 )
-IDENTITY = "a169a80001020304050607 a173a776697072696e67 a176a6302e31302e30 a16fa763757272656e74"
+IDENTITY = "a169a80001020304050607 a173a776697072696e67 a176a6302e31312e30 a16fa763757272656e74"
 """The instance, software, version and order in each of the following."""
 
 
@@ -76,29 +82,21 @@ IDENTITY = "a169a80001020304050607 a173a776697072696e67 a176a6302e31302e30 a16fa
     ("sent", "meta", "lost"),
     [
         pytest.param(
-            f"76697031 8a a164c2 a165c3 a167a0 {IDENTITY} a26f67c2 a16c90 a17290",
-            HEALTHY,
-            set(),
-            id="healthy",
+            f"76697031 89 a165c3 a167a0 {IDENTITY} a26f67c2 a16c90 a17290", HEALTHY, set(), id="healthy"
         ),
         pytest.param(
-            f"76697031 8a a164c2 a165c2 a167a0 {IDENTITY} a26f67c2 a16c90 a17290",
+            f"76697031 89 a165c2 a167a0 {IDENTITY} a26f67c2 a16c90 a17290",
             replace(HEALTHY, eligible=False),
             None,
             id="ineligible",
         ),
         pytest.param(
-            f"76697031 8a a164c2 a165c2 a167a0 {IDENTITY} a26f67c2 a16c91a5c612010018 a17290",
-            replace(HEALTHY, eligible=False, lost=(SEGMENT,)),
-            {SEGMENT},
-            id="a lost IPv4 prefix clears the flag",
-        ),
-        pytest.param(
-            f"76697031 de0016 a164c2 a165c3 a167a4706f6f6c {IDENTITY} a26f67c3 a178c3 a27861c3 a27869c3 a163c3"
-            "a16c91b12001000200000000000000000000000180 a2617991b12001000200000000000000000000000180"
-            "a172920406 a272759107 a16b9104 a177c3 a27778c3 a179c3 a161c3 a2797009",
+            f"76697031 de001b a165c3 a167a4706f6f6c {IDENTITY} a26f67c3 a178c3 a27861c3 a27869c3 a27877c3 a163c3"
+            "a16c92a5c612010018b12001000200000000000000000000000180 a2617991b12001000200000000000000000000000180"
+            "a26c69a101 a172920406 a272759107 a1759106 a16b9104 a16691a5c612000b18"
+            "a27374c3 a177c3 a27778c3 a179c3 a161c3 a26175c3 a2797009",
             EVERY_FIELD,
-            {API_ADDRESS},
+            {SEGMENT, API_ADDRESS},
             id="every field",
         ),
     ],
@@ -107,8 +105,8 @@ def test_the_metadata_of_a_member(sent, meta, lost):
     released = bytes.fromhex(sent)
     assert Meta.decode(released) == meta
     assert lost_by(meta) == lost
-    # 0.10.0 always sends the key `d` as false, and takes a missing one for that.
-    assert {**keys_of(meta.encode()), b"d": False} == keys_of(released)
+    # 0.11.0 sends these two lists even if they are empty, and takes a missing one for empty.
+    assert {b"l": [], b"r": [], **keys_of(meta.encode())} == keys_of(released)
 
 
 def keys_of(encoded):

@@ -186,8 +186,7 @@ class Inspection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     `ingress_classes` are the IngressClasses and GatewayClasses, by kind and name.
     `ingress_backends` are the Services behind an Ingress.
     `pooled_vips` are kube-vip's own addresses inside a pool.
-    `api_hosts` has the API server's host in each object that control-plane nodes need to start, or "" if it is
-    unknown.
+    `api_hosts` has the API server's host in each object that control-plane nodes need to start.
     `certified` are the IP addresses in the API server's certificate. Both are read only for the API servers' address.
     `unchecked` maps each check whose data is missing to the reason.
     """

@@ -96,9 +96,7 @@ def _unrotated(fingerprint: str, snapshot: Snapshot, known: Overview) -> str:
     settled = heard.keys() | planned_absences(snapshot)
     secrets = {node: status.ring.secret for node, status in heard.items()}
     if mute := [node for node, secret in secrets.items() if secret is None]:
-        raise UnreachableGoalError(
-            f"--wait-rotated: the speaker on {few(mute)} has no secret, or is older than 0.11.0 and does not report it"
-        )
+        raise UnreachableGoalError(f"--wait-rotated: the speaker on {few(mute)} has no secret")
     if behind := [node for node, secret in secrets.items() if secret and secret.fingerprint != fingerprint]:
         return f"the speaker on {few(behind)} has not read the new secret"
     silent = [speaker.node for speaker in snapshot.speakers if speaker.node not in settled]

@@ -1,6 +1,6 @@
 # Replaces MetalLB's config/native in Git. Run `vipring migrate` first (docs/reference/gitops.md).
 # This command writes vipring.yaml, with a Job that creates the ring's Secret if it is missing:
-#   vipring manifests --offline --secret-job --image registry.example/you/vipring:v0.11.0 > vipring.yaml
+#   vipring manifests --offline --secret-job --image registry.example/you/vipring:v0.12.0 > vipring.yaml
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 # Keep your pools, advertisements and peers in this list.

@@ -6,4 +6,4 @@ version: 1.1.0    # changed, because Flux upgrades only to a new version
 dependencies:
 - name: metallb
   repository: oci://registry.example/you/charts    # changed
-  version: 0.11.0    # changed
+  version: 0.12.0    # changed

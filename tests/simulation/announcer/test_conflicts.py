@@ -303,7 +303,7 @@ def test_a_speaker_that_has_missed_the_notices_asks_the_others():
 
 
 def test_without_notices_a_new_election_announces_the_address(monkeypatch):
-    """The other speakers are older than 0.10.0, or the network strips signatures."""
+    """The network strips signatures."""
     monkeypatch.setattr(signed.Signer, "notices", lambda *_: [])
     cluster = Cluster().add(1, foreign=True)
     cluster.suffer("die", cluster.elected(), 10.0, then=1.0)

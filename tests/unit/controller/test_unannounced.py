@@ -2,14 +2,12 @@
 
 from ipaddress import ip_address
 
-import msgspec
 import pytest
 
 from chaos import install
 from cluster.annotations import UNANNOUNCED
 from cluster.objects import Service
 from cluster.services.unannounced import ANNOUNCED_LABEL, label_value, unannounced_addresses
-from controller.speakerevents import SpeakerEvent, old_waits
 from tests.unit.controller.api_bench import SERVICES, apply, controller, until
 from tests.unit.controller.builders import dual, patched, pool, resources, service
 from tests.unit.controller.simulated import Cluster
@@ -17,7 +15,6 @@ from tests.unit.controller.simulated import Cluster
 FOUR = ip_address("198.18.1.0")
 SIX = ip_address("2001:2::100")
 POOLS = resources(pool("a", f"{FOUR}/31", f"{SIX}/127"))
-WAITS = f"02:00:00:00:00:a1, no speaker's MAC, says by ARP that it has {FOUR}"
 CONFIGURATION = f"""
 apiVersion: metallb.io/v1beta1
 kind: IPAddressPool
@@ -56,12 +53,10 @@ def test_the_end_of_the_record_is_not_taken_for_another_controllers_write():
     assert (step.write, step.undone, step.others) == (True, (), None)
 
 
-def test_an_address_from_before_the_upgrade_is_listed_only_if_a_speaker_waits():
+def test_an_address_from_before_the_upgrade_is_not_listed():
     cluster = Cluster(POOLS, service(ingress=[str(FOUR)]))
-    assert listed(cluster) == ()
-    cluster.core.record_waits({("uid-web", FOUR), ("uid-web", SIX), ("uid-gone", FOUR)})
     cluster.run_and_read_ips(0)
-    assert listed(cluster) == (FOUR,)
+    assert listed(cluster) == ()
 
 
 def test_a_service_that_is_restored_with_its_status_is_new_here():
@@ -88,32 +83,6 @@ def test_a_controller_that_may_not_read_events_lists_nothing():
     cluster.core.stop_recording_unannounced()
     cluster.run_and_read_ips(0)
     assert UNANNOUNCED not in cluster.services["web"].metadata.annotations
-
-
-def event(message, minute):
-    tree = {
-        "involvedObject": {"uid": "u"},
-        "message": message,
-        "lastTimestamp": f"2027-01-01T10:{minute}:00Z",
-    }
-    return msgspec.convert(tree, SpeakerEvent)
-
-
-@pytest.mark.parametrize(
-    ("messages", "announced_at", "waits"),
-    [
-        ([f"{WAITS}. Remove the address there"], [], True),
-        ([WAITS], [10], True),
-        ([WAITS], [30], False),
-        ([WAITS, f"{WAITS}; this node, which owns it, announces it again"], [], False),
-        ([WAITS.replace("no speaker's MAC", "a host that answers for every address (proxy ARP)")], [], False),
-    ],
-)
-def test_the_events_of_0_10_0_show_a_wait(messages, announced_at, waits):
-    found = old_waits(
-        [event(message, 20) for message in messages], [event("", minute) for minute in announced_at]
-    )
-    assert found == ({("u", FOUR)} if waits else set())
 
 
 @pytest.mark.system

@@ -102,7 +102,7 @@ async def test_a_speaker_is_asked_for_what_follows_its_last_revision():
         ("q", [*[5, b"\n"] * (network.MAX_KEEPALIVES + 1), 5, OPINION], False),
         (None, [1.5, b"\n", 1.5, OPINION], False),
     ],
-    ids=["a speaker of 0.10.0", "keepalives", "silence after a keepalive", "too many", "no long poll"],
+    ids=["no keepalive", "keepalives", "silence after a keepalive", "too many", "no long poll"],
 )
 def test_a_keepalive_extends_a_long_poll(after, parts, answered):
     keepalives = Mock()

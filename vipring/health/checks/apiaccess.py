@@ -32,7 +32,7 @@ _ANY_FAULT: Final = (
     "If the error is a 401, restart these Pods, so that they get new tokens. If it is a 403, restore vipring's roles. "
     "Otherwise, start the API server or repair the network path to it, and do not restart speakers meanwhile."
 )
-"""The remedy if the error has no code, as from a Pod of 0.10.0."""
+"""The remedy if the error has no known code, as in an old bundle."""
 _NO_PROXY: Final = (
     "Start the node's kube-proxy or its replacement, which serves the API server's ClusterIP. "
     f"If that runs, start the API server. {_NO_RESTART}"

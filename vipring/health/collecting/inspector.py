@@ -16,6 +16,7 @@ from cluster.errors import ClusterError
 from cluster.objects import ConfigMap, EndpointSlice, Pod
 from vipring.health.checks.apiaddress import api_address_row
 from vipring.health.checks.environment import (
+    API_HOSTS,
     BALANCERS,
     CERTIFICATE,
     INGRESS_BACKENDS,
@@ -79,7 +80,7 @@ async def inspect(
             reads[INGRESS_CONTROLLERS] = reader.read_ingress_classes
     if api_address or (not before_install and api_address_row(snapshot) is not None):
         servers = {node.name for node in snapshot.nodes if node.control_plane}
-        reads["who needs the API servers' address"] = partial(reader.read_api_hosts, servers)
+        reads[API_HOSTS] = partial(reader.read_api_hosts, servers)
         reads[CERTIFICATE] = reader.read_certificate
         reads["the distribution of Kubernetes"] = reader.read_distribution
     unchecked = await run_reads(reads)

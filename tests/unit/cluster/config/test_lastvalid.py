@@ -1,19 +1,16 @@
 """What a process takes of the stored pools when it starts while the live ones are invalid."""
 
 import json
-import subprocess
-import sys
 from ipaddress import ip_address
 
 import msgspec
 import pytest
 
-from chaos import released
 from cluster.annotations import FROM_POOL
 from cluster.config.held import from_records
 from cluster.config.reading import applicable
 from cluster.config.resources.kinds import POOL, Resource
-from cluster.config.resources.lastvalid import KEY, encoded, entries, stored_in
+from cluster.config.resources.lastvalid import encoded, entries, stored_in
 from cluster.config.sources import Sources
 from cluster.objects import ConfigMap, Service
 from tests.recorded import record, recorded
@@ -203,18 +200,6 @@ def test_the_stored_form_of_a_held_address():
     record(json.dumps(json.loads(data["held.json"]), indent=1))
     (former,) = from_records(stored_in(ConfigMap(data=data), "").held).values()
     assert former.advertisements == before.advertisements
-
-
-def test_0_10_0_reads_the_copy_after_a_rollback():
-    code = (
-        "import sys; from cluster.config.resources.lastvalid import decoded; "
-        "print(*(pool.spec for pool in decoded(sys.stdin.read()).pools))"
-    )
-    folder = released.sources(released.V0_10_0)
-    output = subprocess.check_output(
-        [sys.executable, "-Bc", code], input=holding_copy()[0][KEY], cwd=folder, text=True
-    )
-    assert output == f"{B['spec']}\n"
 
 
 def test_bgp_follows_its_live_objects():

@@ -282,13 +282,6 @@ def test_a_sharing_key_is_numbered_in_labels_and_selectors_unless_that_gives_it_
     assert found == objects(*(f"(hidden value {number})" for number in (1, 2, 3)))
 
 
-@pytest.mark.parametrize("form", [str, lambda text: json.dumps({"error": text, "level": "warn"})])
-@pytest.mark.parametrize("rest", ["", '; port TCP/80 is in use on "198.18.1.1"'])
-def test_the_sharing_key_in_a_message_of_0_10_0_is_left_out(form, rest):
-    message = f'the sharing keys differ, and its own is "web"{rest}'
-    assert Censor((), ())(form(message)) == form(f"the sharing keys differ{rest}")
-
-
 def test_timeline_refuses_another_version_too(saved):
     saved.write_bytes(edited(version=2)(saved.read_bytes()))
     said = CliRunner().invoke(app, ["timeline", "--from", str(saved)])

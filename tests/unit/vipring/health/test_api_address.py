@@ -130,7 +130,6 @@ def test_ipvs_mode_concerns_only_workers_and_is_a_note_once_the_address_is_in_us
         ("api.example.test", (ADDRESS,), ["ApiAddressNeededToStart"]),
         ("api.example.test", ("198.18.7.7",), []),
         ("api.example.test", (), ["NotChecked"]),
-        ("", (), ["NotChecked"]),
     ],
 )
 def test_a_name_counts_by_its_addresses_and_an_unknown_one_is_not_checked(host, resolved, expected):

@@ -1,4 +1,4 @@
-"""Faults that the kept bundles of tests/released do not show, in the form in which releases before 0.10.0 saved them.
+"""Faults that the kept bundles of tests/released do not show, in the form in which releases before 0.11.0 saved them.
 
 Each is converted, and must then give the findings of the same fault in today's form.
 """
@@ -136,3 +136,9 @@ def test_the_topology_is_estimated_from_the_nodes_with_endpoints():
     found = forecast(converted(replace(World().snapshot(), topology=None, inspection=seen)), "n3")
     cases = {row.name: (row.today.outage, row.today.at_least) for row in found.rows}
     assert (cases[DIRECT], cases[FRONT]) == (("2s", "2s"), ("unknown", "90s"))
+
+
+def test_an_empty_api_host_becomes_a_check_that_did_not_run():
+    known = converted(shop(doctor(api_hosts={"Pod a/b": "", "Pod a/c": "127.0.0.1"})))
+    assert known.inspection.api_hosts == {"Pod a/c": "127.0.0.1"}
+    assert [each.id for each in findings(known) if "Pod a/b" in each.cause] == ["NotChecked"]

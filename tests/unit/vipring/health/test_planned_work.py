@@ -173,5 +173,5 @@ def test_a_rotation_waits_for_a_silent_speaker_unless_it_is_off_on_purpose():
 
 
 def test_a_speaker_that_reports_no_secret_ends_the_wait():
-    with pytest.raises(goals.UnreachableGoalError, match=r"older than 0\.11\.0"):
+    with pytest.raises(goals.UnreachableGoalError, match="has no secret"):
         obstacle(goals.rotated("beef"), cluster())
