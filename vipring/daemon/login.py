@@ -28,7 +28,8 @@ class Login:
 
     A caller logs in with `pod_uid`, the UID of the process's Pod. If that is empty, nobody can log in.
     With `trusts_local`, programs in the process's network namespace need no login.
-    The networks of `status_from` need none either, and if it is set, a login from another machine opens only /metrics.
+    If `status_from` is set, a caller on another machine must be in one of its networks too, except for /metrics.
+    Those networks need no login for /metrics, and none at all if `pod_uid` is empty.
     With `open_metrics`, everybody may read /metrics.
     """
 
@@ -47,10 +48,11 @@ class Login:
         client = request.client or ("", 0)
         server = request.scope.get("server") or ("", 0)
         peer = address(client[0])
-        if peer is not None and any(peer in network for network in self.status_from or ()):
+        is_listed = peer is not None and any(peer in network for network in self.status_from or ())
+        if is_listed and (path == METRICS or not self.pod_uid):
             return None
-        is_filtered = self.status_from is not None and path != METRICS and not is_own(client[0], server[0])
-        if is_filtered:
+        is_restricted = self.status_from is not None and path != METRICS
+        if is_restricted and not is_listed and not is_own(client[0], server[0]):
             return Refusal(
                 f"{path} is not shown to {peer or client[0]}: "
                 "it is in no network that --status-from (VIPRING_STATUS_FROM) of this pod names"

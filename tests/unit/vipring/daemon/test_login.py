@@ -52,6 +52,26 @@ async def test_status_from_refuses_a_login_from_elsewhere_but_not_its_scrape(mon
         assert [(await client.get(target)).status_code for target in targets] == [403, 200, 403]
 
 
+@pytest.mark.parametrize(
+    ("pod_uid", "target", "status"),
+    [
+        *((UID, page, 403) for page in ("/status", "/journal", "/members")),
+        (UID, "/status?uid=another", 403),
+        (UID, f"/status?uid={UID}", 200),
+        (UID, "/metrics", 200),
+        ("", "/status", 200),
+    ],
+)
+async def test_a_listed_network_needs_the_login_except_for_metrics_and_outside_a_pod(
+    monkeypatch, pod_uid, target, status
+):
+    monkeypatch.setattr("vipring.daemon.login.is_own", lambda client, server: False)
+    login = replace(REMOTE, pod_uid=pod_uid, status_from=[ip_network("127.0.0.0/8")])
+    shown = pages(None)
+    async with served(replace(shown, login=login, journal=shown.status, members=shown.status)) as client:
+        assert (await client.get(target)).status_code == status
+
+
 @pytest.mark.parametrize("header", PROXY_HEADERS)
 async def test_a_proxy_on_the_node_needs_a_login(header):
     async with served(replace(pages(None), login=Login(pod_uid=UID))) as client:
