@@ -305,3 +305,8 @@ class Pod(Object, frozen=True):
     metadata: ObjectMeta = ObjectMeta()
     spec: PodSpec = PodSpec()
     status: PodStatus = PodStatus()
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether all its containers have ended for good."""
+        return self.status.phase in {"Succeeded", "Failed"}

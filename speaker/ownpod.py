@@ -28,8 +28,7 @@ class OwnPod:
     def set_pod(self, pod: Pod) -> None:
         """A speaker Pod appeared or changed."""
         # The Pod from before a graceful node shutdown can stay listed as ended.
-        has_ended = pod.status.phase in {"Succeeded", "Failed"}
-        if self._name is None and pod.spec.node_name == self._node and _is_kept(pod) and not has_ended:
+        if self._name is None and pod.spec.node_name == self._node and _is_kept(pod) and not pod.has_ended:
             self._name = pod.metadata.name
             self._namespace = pod.metadata.namespace
         if pod.metadata.name == self._name:

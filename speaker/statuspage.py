@@ -1,6 +1,7 @@
 """Builds the document of /status from the speaker's state. Pure."""
 
-from collections.abc import Callable, Collection, Hashable, Iterator, Mapping
+from collections.abc import Callable, Collection, Hashable, Iterator, Mapping, Sequence
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -39,6 +40,9 @@ from speaker.status import (
     briefly,
 )
 from speaker.statusparts import address_status, route_status, service_diagnosis, vip_status, with_neighbours
+
+MAX_OLDER_PODS: Final = 10
+"""The most Pods that `prefix_keys_for` names. At the start of an upgrade, every node has one."""
 
 
 class StatusPage:
@@ -232,16 +236,25 @@ def ring_status(state: SpeakerState, *, brief: bool = False) -> RingStatus:
         round_trip_ms=diagnostics.round_trip_ms,
         gateway=str(state.gateway_path(state.last_iteration) or ""),
         takeovers_wait=state.ring.own.unrelayed or (),
-        secret=secret_status(state.ring.secret, state.wall) if state.ring.secret is not None else None,
+        secret=state.ring.secret
+        and secret_status(state.ring.secret, state.older_speakers.names(), state.wall),
     )
 
 
-def secret_status(keeper: SecretKeeper, wall: Callable[[float], str]) -> SecretStatus:
+def secret_status(
+    keeper: SecretKeeper, older_pods: Sequence[str], wall: Callable[[float], str]
+) -> SecretStatus:
     """The secret's part of /status. `wall` turns monotonic seconds into RFC 3339."""
-    if (overlap := keeper.rotation.overlap) is None:
-        return SecretStatus(keeper.fingerprint)
-    changed, former_until = overlap
-    return SecretStatus(keeper.fingerprint, wall(changed), wall(former_until))
+    overlap = keeper.rotation.overlap
+    changed, former_until = map(wall, overlap) if overlap is not None else ("", "")
+    until = keeper.prefixes.accepted_until
+    return SecretStatus(
+        keeper.fingerprint,
+        changed,
+        former_until,
+        prefix_keys_for=tuple(older_pods[:MAX_OLDER_PODS]) if keeper.prefixes.state == "used" else (),
+        prefix_keys_until=wall(until) if until is not None else "",
+    )
 
 
 def config_status(state: SpeakerState) -> ConfigStatus:

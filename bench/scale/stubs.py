@@ -30,7 +30,7 @@ from gossip.config import SwimConfig
 from gossip.fastlane.flooding import FLOOD_ABOVE
 from gossip.meta import Meta
 from gossip.partners import PARTNERS
-from gossip.wire.keyring import Keyring, derive_key
+from gossip.wire.keyring import Keyring, derive_key, hashed_key
 from gossip.wire.messages import Ack, Alive, Dead, IndirectPing, NodeState, Ping, Suspect, encode
 from gossip.wire.packet import PacketCodec
 from gossip.wire.stream import PushPull, StreamReader, encode_push_pull, frame
@@ -51,6 +51,12 @@ class Settings(msgspec.Struct, frozen=True):
     port: int = 7946
 
 
+def _key(settings: Settings) -> bytes:
+    """The key with which speakers of the imitated version sign."""
+    secret = settings.secret.encode()
+    return derive_key(secret) if settings.version == "0.11.0" else hashed_key(secret)
+
+
 class Members:
     """The stubs in the ring. They answer pings and state exchanges, and pass the real members' news on."""
 
@@ -58,7 +64,7 @@ class Members:
         self.silent = {settings.absent}
         self._settings = settings
         self._floods = len(settings.addresses) > FLOOD_ABOVE
-        self._keys = Keyring([derive_key(settings.secret.encode())])
+        self._keys = Keyring([_key(settings)])
         self._codec = PacketCodec(_CONFIG, self._keys, os.urandom)
         self._stubs = {name: self._started(name, 1) for name in settings.addresses}
         self._real: dict[str, Alive] = {}
@@ -170,7 +176,7 @@ class Responders:
     """
 
     def __init__(self, settings: Settings, members: Members, wire: socket.socket) -> None:
-        key = signed.claim_key(derive_key(settings.secret.encode()))
+        key = signed.claim_key(_key(settings))
         self._silent = members.silent
         self._signers = {name: signed.Signer(name, [key]) for name in settings.addresses}
         self._addresses = {name: socket.inet_aton(address) for name, address in settings.addresses.items()}

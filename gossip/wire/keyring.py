@@ -16,10 +16,11 @@ TAG_SIZE: Final = 16
 
 
 def derive_key(secret: bytes, size: Literal[16, 32] = 32) -> bytes:
-    """The ring key of a `memberlist` secret, by MetalLB's rule (metallb internal/speakerlist).
+    """The prefix key of a `memberlist` secret, by MetalLB's rule before 0.16.2 (metallb internal/speakerlist).
 
-    The SHA-256 digest of the empty string is appended to the secret and the first `size` bytes are taken, so a long
-    secret is its own key. The secret is used verbatim: no base64 decoding, no trimming.
+    The SHA-256 digest of the empty string is appended to the secret and the first `size` bytes are taken, so secrets
+    that begin alike share this key. The secret is used verbatim: no base64 decoding, no trimming. The speakers' ring
+    needs `hashed_key`.
 
     Args:
         secret: the content of key `secretkey`.
@@ -34,17 +35,17 @@ def derive_key(secret: bytes, size: Literal[16, 32] = 32) -> bytes:
 
 
 class ForeignKey(bytes):
-    """A key that is held only to communicate with other programs, such as newer MetalLB releases.
+    """A key that is held only to communicate with other programs, such as older MetalLB releases.
 
-    A vipring member gets it only after it has used it, or was introduced with it. It signs no ARP or NDP frames.
+    A vipring member gets it only after it has used it, or was introduced with it.
     """
 
     __slots__ = ()
 
 
-def hashed_key(secret: bytes) -> ForeignKey:
-    """The ring key of a `memberlist` secret by MetalLB's rule since 0.16.2."""
-    return ForeignKey(hashlib.sha256(secret).digest())
+def hashed_key(secret: bytes) -> bytes:
+    """The key of the speakers' ring for a `memberlist` secret: its SHA-256, as in MetalLB since 0.16.2."""
+    return hashlib.sha256(secret).digest()
 
 
 class Opened(msgspec.Struct, frozen=True, gc=False):
@@ -74,10 +75,12 @@ class Keyring:
             if len(key) not in (16, 24, 32):
                 raise ConfigError(f"keys[{index}]: has {len(key)} bytes; 16, 24 or 32 are allowed")
         self.incoming: Final = frozenset(incoming) - frozenset(keys)
-        sizes = {len(key): key for key in (*reversed(incoming), keys[0])}
+        own = [key for key in incoming if not isinstance(key, ForeignKey)]
+        sizes = {len(key): key for key in (*reversed(own), keys[0])}
         self.sizes: Final = (keys[0], *(key for key in sizes.values() if key is not keys[0]))
         """The keys to try for a peer whose key is unknown: the primary one, and one of `incoming` per other length."""
-        self.foreign: Final = tuple(key for key in incoming if isinstance(key, ForeignKey))
+        self.foreign: Final = tuple(dict.fromkeys(key for key in incoming if isinstance(key, ForeignKey)))
+        """The further keys to try for such a peer, if it does not run vipring."""
         self._ciphers: Final = {key: AESGCM(key) for key in (*keys, *incoming)}
         self.keys: Final = tuple(self._ciphers)
         """All keys, starting with the primary one, which encrypts by default."""

@@ -11,7 +11,7 @@ from gossip.meta import Meta
 from gossip.outputs import CloseStream, ExchangeEnded, OpenStream, Output, PeerRejected, SendDatagram
 from gossip.shell import Ring
 from gossip.wire.address import Endpoint
-from gossip.wire.keyring import Keyring, derive_key, hashed_key
+from gossip.wire.keyring import ForeignKey, Keyring, derive_key, hashed_key
 from gossip.wire.messages import Ack, Alive, ErrorReply, PacketMessage, Ping, encode
 from gossip.wire.packet import PacketCodec
 from gossip.wire.peerkeys import PeerKeys
@@ -24,7 +24,7 @@ LONG = derive_key(b"secret", 32)
 SHORT = derive_key(b"secret", 16)
 BOTH = Keyring([LONG], incoming=[SHORT])
 HASHED = hashed_key(b"secret")
-ALL = Keyring([LONG], incoming=[SHORT, HASHED])
+ALL = Keyring([HASHED], incoming=[ForeignKey(LONG), ForeignKey(SHORT)])
 OURS = Meta(software="vipring", version="1").encode()
 OTHER = Endpoint("198.18.0.50", PORT)
 
@@ -116,16 +116,16 @@ def test_after_a_change_of_the_secret_the_size_stays() -> None:
     assert keys.take_keys_for(OTHER, ping=True) == (later[1],)
 
 
-def test_the_foreign_key_is_tried_first_only_for_a_plain_member() -> None:
+def test_foreign_keys_are_tried_in_packets_only_for_a_plain_member() -> None:
     keys = PeerKeys(ALL, most=8)
-    assert keys.take_keys_for(OTHER, ping=True) == (LONG, SHORT)
-    assert keys.stream_keys(OTHER) == [LONG, SHORT, HASHED]
-    keys.guess_key(OTHER, ours=False)
-    assert keys.take_keys_for(OTHER, ping=True) == (HASHED, LONG, SHORT)
-    keys.record_key(OTHER, HASHED)
     assert keys.take_keys_for(OTHER, ping=True) == (HASHED,)
+    assert keys.stream_keys(OTHER) == [HASHED, LONG, SHORT]
+    keys.guess_key(OTHER, ours=False)
+    assert keys.take_keys_for(OTHER, ping=True) == (LONG, SHORT, HASHED)
+    keys.record_key(OTHER, SHORT)
+    assert keys.take_keys_for(OTHER, ping=True) == (SHORT,)
     keys.guess_key(OTHER, ours=True)
-    assert [keys.take_keys_for(OTHER, ping=True) for _ in range(4)] == [(HASHED,)] * 2 + [(LONG, SHORT)] * 2
+    assert [keys.take_keys_for(OTHER, ping=True) for _ in range(4)] == [(SHORT,)] * 2 + [(HASHED,)] * 2
 
 
 def test_peers_are_bounded_and_one_key_needs_no_memory() -> None:
@@ -237,7 +237,7 @@ async def test_members_with_one_key_each_are_one_ring_through_ours() -> None:
 
     async with (
         member("a", ALL) as a,
-        member("b", Keyring([SHORT], incoming=[LONG, HASHED])) as b,
+        member("b", Keyring([HASHED], incoming=[ForeignKey(SHORT), ForeignKey(LONG)])) as b,
         member("hashed", Keyring([HASHED])) as hashed,
         member("short", Keyring([SHORT])) as short,
         member("long", Keyring([LONG])) as long,

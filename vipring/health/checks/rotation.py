@@ -1,4 +1,4 @@
-"""Reports a rotation of the ring's secret that is under way. Pure."""
+"""Reports a change of the ring's keys that is under way: a new secret, or the end of the prefix keys. Pure."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from cluster.text import few
 from vipring.health.catalog import Finding, finding
 from vipring.health.snapshot import Snapshot, seconds_between
-from vipring.health.wording.words import of_nodes
+from vipring.health.wording.words import named, of_nodes
 
 DELIVERY_S: Final = 180.0
 """How long after the first speaker the others may read a new secret. A kubelet takes up to two minutes to deliver it.
@@ -58,6 +58,20 @@ def check_rotation(snapshot: Snapshot) -> Iterator[Finding]:
         f"`kubectl delete pod -n {snapshot.namespace} {next(pods, 'POD')}`.",
         severity="warning",
     )
+
+
+def check_prefix_keys(snapshot: Snapshot) -> Iterator[Finding]:
+    """Report the Pods for whose sake speakers accept the keys that are only the beginning of the secret."""
+    secrets = (status.ring.secret for status in snapshot.heard().values())
+    pods = sorted({pod for secret in secrets if secret is not None for pod in secret.prefix_keys_for})
+    if pods:
+        yield finding(
+            "PrefixKeysInUse",
+            named("Pod", pods),
+            "it runs an older speaker, or has another image and is not in the ring; "
+            "for its sake, the ring also accepts any secret with the same first 16 bytes",
+            "Finish the upgrade or the move from MetalLB. If the Pod's node is gone for good, delete its Node.",
+        )
 
 
 def _minutes(seconds: float) -> str:

@@ -7,7 +7,7 @@ from tests.clusters import snapshot
 from tests.edits import edited
 from tests.recorded import recorded
 from tests.unit.vipring.health.changes import WEB, A, cluster, owned, routed, starting, status, unready
-from tests.unit.vipring.health.snapshots import ago, told
+from tests.unit.vipring.health.snapshots import ago, findings, told
 from vipring.health.overview import overview
 from vipring.status import goals
 
@@ -157,6 +157,14 @@ def test_a_rotation_shows_who_lacks_the_new_secret(nodes, age_s, expected, settl
     known = rotating(nodes, age_s)
     assert (told(known), overview(known).settled) == ([expected], settled)
     assert bool(obstacle(goals.rotated("beef"), known)) == ("n3" in expected)
+
+
+@recorded
+def test_the_pods_that_keep_the_prefix_keys_alive_are_named():
+    known = cluster(status("n1,n2", ring__secret=SecretStatus("0123", prefix_keys_for=("speaker-x7k2p",))))
+    assert [(each.id, each.object) for each in findings(known)] == [("PrefixKeysInUse", "Pod speaker-x7k2p")]
+    assert overview(known).settled
+    assert not findings(cluster(status("n1", ring__secret=SecretStatus("0123", prefix_keys_until=ago(-60)))))
 
 
 def test_a_rotation_is_waited_for_before_any_speaker_knows_of_it():
