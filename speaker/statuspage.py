@@ -210,6 +210,7 @@ def ring_status(state: SpeakerState, *, brief: bool = False) -> RingStatus:
     expected = {pod.spec.node_name for pod in state.peers.pods() if state.ring.enabled}
     outsiders = state.outsiders()
     diagnostics = state.ring.gossip.diagnostics()
+    keeper = state.ring.secret
     return RingStatus(
         encrypted=state.ring.encrypted,
         enabled=state.ring.enabled,
@@ -236,8 +237,9 @@ def ring_status(state: SpeakerState, *, brief: bool = False) -> RingStatus:
         round_trip_ms=diagnostics.round_trip_ms,
         gateway=str(state.gateway_path(state.last_iteration) or ""),
         takeovers_wait=state.ring.own.unrelayed or (),
-        secret=state.ring.secret
-        and secret_status(state.ring.secret, state.older_speakers.names(), state.wall),
+        secret=secret_status(keeper, state.older_speakers.names(), state.wall)
+        if keeper is not None
+        else None,
     )
 
 

@@ -165,6 +165,15 @@ async def _unused_chains(site: Site) -> int:
     return sum(len(re.findall(r"chain \w+ \{\s*(?:type .*;\s*)?\}", text)) for _, text in tables)
 
 
+async def _address_conflicts(site: Site) -> int:
+    """The Events by which speakers report another machine, as which they see one whose signature they cannot verify."""
+    events, _ = await site.lab.api.list("/api/v1/events", msgspec.Raw, field_selector="reason=foreignAnswer")
+    return len(events)
+
+
+_NEVER_IN_AN_UPGRADE: Final = {"unused chains": _unused_chains, "address conflicts": _address_conflicts}
+
+
 @contextlib.asynccontextmanager
 async def _on_release(site: Site) -> AsyncIterator[None]:
     await site.arrange()
@@ -378,14 +387,14 @@ _ALL: Final = (
         summary="`helm upgrade` from the previous release",
         setting=_on_release,
         act=_upgrade,
-        never={"unused chains": _unused_chains},
+        never=_NEVER_IN_AN_UPGRADE,
     ),
     Case(
         name="helm-rollback",
         summary="`helm rollback` of that",
         setting=_upgraded_from_release,
         act=_roll_back,
-        never={"unused chains": _unused_chains},
+        never=_NEVER_IN_AN_UPGRADE,
     ),
     Case(
         name="upgrade-standby-down",
