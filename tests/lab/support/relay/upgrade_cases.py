@@ -267,26 +267,20 @@ def a_note_to_a_release_without_lists_ends_no_handshake():
 
 
 @case
-def an_upgrade_through_all_releases_keeps_connections_and_leaves_nothing_stale():
-    """The latest release passes on what it has inherited, so only the last step must keep the connections."""
+def a_table_that_releases_have_passed_on_leaves_nothing_stale():
+    """Up to 0.10.0, each release has kept what it inherited."""
     net = Planned()
-    a, b, _ = net.nodes
-    net.move(b)
-    opened = open_connections(net)
-    net.move(a)
+    a, *_ = net.nodes
     for spreading in (False, True):
         state = net.owners_state(spreading=spreading)
         new = contents_of_new_tables(a, state)
         uninstall(a)
-        for commit in RELEASES:
+        for commit in RELEASES[: RELEASES.index(released.V0_10_0) + 1]:
             run_release(commit, a, *state)
         assert "map next_hops" in a.nft("list ruleset"), "a map of 0.2.0 has lasted"
         start_without_state(a)
-        assert all_work(opened), "before the new speaker has a complete state"
         a.commit(*state, replace=True)
         assert_nothing_is_stale(a, new)
-        assert all_work(opened)
-        wait("the delayed ACKs, which an owner without tables resets", lambda: all(c.idle for c in opened))
 
 
 @case
