@@ -2,6 +2,7 @@
 
 import os
 from typing import BinaryIO
+lazy import ctypes
 
 _MFD_CLOEXEC = 1
 
@@ -18,8 +19,6 @@ def _create(name: str) -> int:
     if hasattr(os, "memfd_create"):
         return os.memfd_create(name)
     # A Python that was built for an old C library, such as conda-forge's, lacks `os.memfd_create`.
-    import ctypes
-
     descriptor: int = ctypes.CDLL(None, use_errno=True).memfd_create(name.encode(), _MFD_CLOEXEC)
     if descriptor < 0:
         number = ctypes.get_errno()

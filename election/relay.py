@@ -10,7 +10,6 @@ from bisect import bisect
 from collections.abc import Iterable, Mapping, Sequence
 from functools import lru_cache
 from itertools import filterfalse
-from types import MappingProxyType
 from typing import Final
 
 import msgspec
@@ -24,7 +23,7 @@ LARGE: Final = 16
 
 _SPARE: Final = 3
 """How many spare nodes a `Shortlist` keeps beyond the relay group, to replace members without rehashing."""
-_NO_WEIGHTS: Final[Mapping[str, int]] = MappingProxyType({})
+_NO_WEIGHTS: Final[Mapping[str, int]] = frozendict()
 
 
 class GroupRule(msgspec.Struct, frozen=True, gc=False):

@@ -2,13 +2,10 @@
 
 from dataclasses import dataclass
 from enum import IntEnum
-from typing import TYPE_CHECKING
 
 from gossip.versions import Versions
 from gossip.wire.address import Endpoint, endpoint
-
-if TYPE_CHECKING:
-    from gossip.suspicion import Suspicion
+lazy from gossip.suspicion import Suspicion
 
 
 class MemberState(IntEnum):

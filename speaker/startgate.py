@@ -1,13 +1,11 @@
 """Passes the decisions about addresses to the announcers, but delays announcing until the relay is set up. Pure."""
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from speaker.announcer import Announcer, Output
 from speaker.decide.changes import Decisions
-
-if TYPE_CHECKING:
-    from speaker.relay.announcer import Relay
+lazy from speaker.relay.announcer import Relay
 
 MAX_WAIT_S: Final = 5.0
 """How long the first announcement waits at most for the relay's setup. The previous owners answer meanwhile.

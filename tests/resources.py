@@ -12,6 +12,9 @@ from cluster.config.resources.kinds import KINDS, Resource, Secret
 from cluster.config.sources import Sources
 from cluster.yamlfiles import FileLoader
 
+# tests/lab/differential imports this file beside a release that lacks the module.
+lazy from cluster.config.resources import lastvalid
+
 NAMESPACE = "metallb-system"
 
 
@@ -78,9 +81,6 @@ def with_uid(tree, generation="first"):
 
 def stored(*trees):
     """The ConfigMap that the controller writes for these objects."""
-    # tests/lab/differential imports this file beside a release that lacks the module.
-    from cluster.config.resources import lastvalid
-
     made = sources(*trees)
     made.update_reading()
     data = {lastvalid.KEY: lastvalid.encoded(made.fallback.snapshot)}

@@ -38,6 +38,10 @@ from tools.build_image import (
 )
 from tools.helm_login import login_file
 
+# The lab's modules load only on Linux.
+lazy from chaos.lab.errors import LabError
+lazy from chaos.lab.kubernetes.programs import tool
+
 _REGISTRY: Final = re.compile(
     r"(?P<host>(?:localhost|[a-z0-9-]+(?:\.[a-z0-9-]+)+)(?::\d{1,5})?|[a-z0-9-]+:\d{1,5})"
     r"(?:/[a-z0-9]+(?:(?:[._]|__|-+)[a-z0-9]+)*)*"
@@ -147,10 +151,6 @@ def check_tested(archives: Iterable[Path], checksums: Path) -> None:
 
 def _provide_program(name: str) -> str:
     """The machine's own program, or else the tests' version, which is installed at first use. Raises BuildError."""
-    # The lab's modules load only on Linux.
-    from chaos.lab.errors import LabError
-    from chaos.lab.kubernetes.programs import tool
-
     try:
         return shutil.which(name) or str(tool(name))
     except LabError as error:

@@ -10,17 +10,17 @@ import os
 import shlex
 import sys
 
+lazy from vipring.cli import app
+lazy from vipring.daemon import entry
+lazy from vipring.terminal import escape_output
+
 
 def main() -> None:
     """Run the command line."""
     argv = sys.argv[1:]
     if sys.platform == "linux" and argv[:1] in (["speaker"], ["controller"], ["reporter"]):
-        from vipring.daemon import entry
-
         sys.exit(getattr(entry, argv[0])(argv[1:]))
     _collect_garbage_rarely()
-    from vipring.cli import app
-
     try:
         try:
             app(prog_name="vipring")
@@ -48,9 +48,6 @@ def complete() -> None:
         _VIPRING_COMPLETE="complete_bash", COMP_WORDS=shlex.join(words), COMP_CWORD=str(len(words) - 1)
     )
     _collect_garbage_rarely()
-    from vipring.cli import app
-    from vipring.terminal import escape_output
-
     escape_output()
     try:
         app(prog_name="vipring")

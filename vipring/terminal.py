@@ -15,11 +15,13 @@ import msgspec
 import typer
 from rich.console import Console
 from rich.text import Text
+lazy import yaml
 
 from cluster.text import quoted
 from cluster.text import shown as printable
 from vipring.tables import conclude
 from vipring.times import DURATIONS_ALLOWED, duration
+lazy from cluster.yamlfiles import FileDumper
 
 console = Console(markup=False, emoji=False)
 
@@ -128,10 +130,6 @@ def print_json(document: object, *, in_stream: bool = False) -> None:
     """
     data = msgspec.json.encode(document)
     if output_format.get() == "yaml":
-        import yaml
-
-        from cluster.yamlfiles import FileDumper
-
         tree = msgspec.json.decode(data)
         sys.stdout.write(yaml.dump(tree, Dumper=FileDumper, sort_keys=False, explicit_start=in_stream))
     else:

@@ -1,7 +1,6 @@
 """The addresses that the responder answers for, and what happens when one is added or removed. Sans-IO."""
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING
 
 from announcer.layer2.announcements import Announcements
 from announcer.layer2.claims.book import ClaimBook
@@ -24,9 +23,7 @@ from announcer.layer2.segment.arplimit import Use
 from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.segment.requesters import Requesters
 from announcer.layer2.wire.frame import unpacked
-
-if TYPE_CHECKING:
-    from announcer.layer2.segment.groups import Groups
+lazy from announcer.layer2.segment.groups import Groups
 
 
 class AddressTable:

@@ -1,7 +1,6 @@
 """Reacts when interfaces appear, disappear or fail their link check, and informs the speaker. Sans-IO."""
 
 from collections.abc import Iterable, Mapping
-from typing import TYPE_CHECKING
 
 from announcer.layer2.announcements import Announcements
 from announcer.layer2.answered import AnsweredRequests
@@ -18,9 +17,7 @@ from announcer.layer2.segment.linkcheck import LinkCheck
 from announcer.layer2.segment.neighbours import Neighbours
 from announcer.layer2.segment.ports import PortState
 from announcer.layer2.segment.requesters import Requesters
-
-if TYPE_CHECKING:
-    from announcer.layer2.segment.groups import Groups
+lazy from announcer.layer2.segment.groups import Groups
 
 
 class Links:

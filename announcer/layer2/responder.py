@@ -17,7 +17,6 @@ In this folder, lease.py has the lease, addresstable.py changes the table, and l
 
 from collections.abc import Callable, Iterable, Mapping
 from math import inf
-from types import MappingProxyType
 
 from announcer.layer2.addresstable import AddressTable
 from announcer.layer2.announcements import Announcements
@@ -76,6 +75,10 @@ from announcer.layer2.wire import arp
 from announcer.layer2.wire.echo import MULTICAST
 from announcer.layer2.wire.frame import REPLY, DropReason, Wire, unpacked
 from announcer.layer2.wire.signed import Kind, Signer
+
+# The IPv6 modules stay out of the ARP responder's memory.
+lazy from announcer.layer2.segment.groups import Groups
+lazy from announcer.layer2.wire.mld import parse_query
 
 LEASE_S = 1.5
 """How long the responder keeps answering without a renewal. The speaker renews about five times in that time.
@@ -150,10 +153,6 @@ class ResponderCore:
         self._outputs: list[ResponderEvent] = []
         self._groups = None
         if wire.version == 6:
-            # Import the IPv6 modules only here, to keep them out of the ARP responder's memory.
-            from announcer.layer2.segment.groups import Groups
-            from announcer.layer2.wire.mld import parse_query
-
             self._groups = Groups(neighbours.selection, neighbours.sender)
             self._parse_query = parse_query
         priorities = Priorities()
@@ -346,7 +345,7 @@ class ResponderCore:
         interfaces: Iterable[InterfaceView],
         *,
         now: float,
-        successors: Mapping[str, str] = MappingProxyType({}),
+        successors: Mapping[str, str] = frozendict(),
     ) -> None:
         """Answer on these interfaces from now on. Announce every address on one that came up or changed its MAC.
 
@@ -362,7 +361,7 @@ class ResponderCore:
             self._drain_outputs(now)
 
     def set_links(
-        self, names: Iterable[str], *, now: float, unusable: Mapping[str, PortState] = MappingProxyType({})
+        self, names: Iterable[str], *, now: float, unusable: Mapping[str, PortState] = frozendict()
     ) -> None:
         """Set the names of all the kernel's links, in use or not, and why some are `unusable`."""
         if self._links.forget_deleted(names, now):

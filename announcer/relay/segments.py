@@ -3,7 +3,6 @@
 import socket
 from collections.abc import Mapping
 from ipaddress import IPv4Interface, IPv6Interface
-from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from announcer.host.watch import Subject
@@ -45,10 +44,10 @@ class Listing(NamedTuple):
 
     segments: list[LocalSegment]
     addresses: frozenset[netlink.AddressSet]
-    interfaces: Mapping[int, str] = MappingProxyType({})
+    interfaces: Mapping[int, str] = frozendict()
     """The name of each interface on which clients' packets can arrive, by index. It need not have an IP address."""
     table: LinkTable | None = None
-    assessed: Mapping[int, Assessment] = MappingProxyType({})
+    assessed: Mapping[int, Assessment] = frozendict()
     """The result of checking which interfaces are usable for announcements, by IP version."""
 
     @property

@@ -20,6 +20,9 @@ from chaos.lab import kernel
 from chaos.lab.channel import Reply, write
 from chaos.lab.settings import EngineSettings
 
+# Lazy, so that the process that stands by stays small.
+lazy from chaos.lab.engine import run_engine
+
 _NAMESPACES = (
     kernel.CLONE_NEWNS | kernel.CLONE_NEWNET | kernel.CLONE_NEWPID | kernel.CLONE_NEWUTS | kernel.CLONE_NEWIPC
 )
@@ -68,9 +71,6 @@ def _become_engine(settings: EngineSettings) -> NoReturn:
             # What is ignored stays so in every process of the lab, and no shell could trap it.
             signal.signal(number, signal.SIG_DFL)
         _make_mounts(settings.run_dir)
-        # Imported here, so that the process that stands by stays small.
-        from chaos.lab.engine import run_engine
-
         run_engine(settings)
     except BaseException as error:
         write(

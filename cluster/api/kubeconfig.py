@@ -9,11 +9,11 @@ import binascii
 import sys
 from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from types import MappingProxyType
 from typing import Final
 from urllib.parse import quote, urlsplit, urlunsplit
 
 import msgspec
+lazy import yaml
 
 from cluster.api.credentials import Access, StaticToken, TokenFile, TokenSource
 from cluster.api.execplugin import ExecLogin, ExecPlugin, exec_login
@@ -23,6 +23,8 @@ from cluster.api.proxies import proxy_of_environment
 from cluster.api.tls import ClientTls
 from cluster.errors import CredentialsError
 from cluster.text import few
+lazy from cluster.yamlerrors import yaml_problem
+lazy from cluster.yamlfiles import first_document
 
 _IN_HEADER_NAMES: Final = "!#$&'*+-.^_`|~"
 _EXEC_EXTENSION: Final = "client.authentication.k8s.io/exec"
@@ -121,7 +123,7 @@ def context_names(paths: Sequence[Path]) -> list[str]:
 
 
 def kubeconfig_access(
-    paths: Sequence[Path], context: str | None = None, environ: Mapping[str, str] = MappingProxyType({})
+    paths: Sequence[Path], context: str | None = None, environ: Mapping[str, str] = frozendict()
 ) -> Access:
     """Load the API server's address and credentials from kubeconfig files. The first to define a name wins.
 
@@ -277,11 +279,6 @@ def _find[Entry: (_NamedCluster, _NamedUser, _NamedContext)](
 
 
 def _load_kubeconfig(path: Path) -> _Kubeconfig:
-    import yaml
-
-    from cluster.yamlerrors import yaml_problem
-    from cluster.yamlfiles import first_document
-
     try:
         data = read_bytes(path)
     except OSError as error:

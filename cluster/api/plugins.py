@@ -68,7 +68,7 @@ def provider_login(where: str, context: str) -> PluginToken:
     `where` lists the kubeconfig's files as $KUBECONFIG does. Raises CredentialsError with the cause.
     """
     try:
-        from kubernetes import client, config
+        from kubernetes import client, config  # noqa: PLC0415  (a missing package must fail here)
     except ImportError as error:
         raise CredentialsError(
             f"{where}: context {context!r} logs in by an auth-provider, which needs the Python package kubernetes. "

@@ -17,6 +17,7 @@ from pathlib import Path
 
 from cluster.api.files import Stamp, read_bytes, stamp
 from cluster.errors import CredentialsError
+lazy from cluster.api.issuers import signed  # Daemons rarely need it.
 
 _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----(.*?)-----END CERTIFICATE-----", re.DOTALL)
 
@@ -84,8 +85,6 @@ class ClientTls:
         OpenSSL still verifies the certificate's dates, its purpose and the server's name. From then on, `contexts`
         includes this context.
         """
-        from cluster.api.issuers import signed  # Imported late, because daemons rarely need it.
-
         if not any(signed(shown, anchor, now) for anchor in self._anchors):
             return None
         if self._vouched is None:

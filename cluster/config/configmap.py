@@ -6,7 +6,6 @@ internal/config/config.go), and what is allowed.
 
 import dataclasses
 from collections.abc import Sequence
-from types import MappingProxyType
 from typing import Final
 
 from cluster.address import Network
@@ -130,9 +129,7 @@ def parse_config(text: str) -> Config:
             f"{second.path}: CIDR {quoted(second.written)} in pool {quoted(second.pool)} overlaps with already "
             f"defined CIDR {quoted(first.written)} ({first.path}): pools must not share addresses"
         )
-    return Config(
-        tuple(pools), peers, MappingProxyType(communities), (*remarks, *masked), host_bits=tuple(masked)
-    )
+    return Config(tuple(pools), peers, frozendict(communities), (*remarks, *masked), host_bits=tuple(masked))
 
 
 def _read_pool(raw: RawPool, path: str, communities: dict[str, int], prefixes: list[Prefix]) -> Pool:

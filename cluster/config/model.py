@@ -1,6 +1,5 @@
 """The validated configuration as immutable values, independent of the format in which it was written."""
 
-import types
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from ipaddress import IPv4Address
@@ -326,7 +325,7 @@ class Config:
 
     pools: tuple[Pool, ...] = ()
     peers: tuple[Peer, ...] = ()
-    communities: Mapping[str, int] = field(default_factory=lambda: types.MappingProxyType({}))
+    communities: Mapping[str, int] = frozendict()
     remarks: tuple[str, ...] = ()
     source: Source = "configmap"
     ignored: tuple[str, ...] = ()

@@ -15,6 +15,9 @@ from cluster.config.values import one_word
 from cluster.errors import ConfigError
 from cluster.text import shown
 
+# A cluster that is configured by resources never needs the YAML library (decision 095).
+lazy from cluster.config.document import load_document
+
 
 class Text(str):
     """A YAML scalar of any type, kept as a string in its original spelling."""
@@ -128,9 +131,6 @@ def decode(text: str) -> RawConfig:
     Raises ConfigError, which names the field. It never quotes a value from `peers`, which might be a password.
     """
     secret = "password" in text
-    # Imported late, because a cluster that is configured by resources never needs the YAML library (decision 095).
-    from cluster.config.document import load_document
-
     tree = load_document(text, partial(_named, secret=secret))
     if tree is None:
         return RawConfig()

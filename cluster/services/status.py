@@ -1,7 +1,6 @@
 """Writing Service.status.loadBalancer through the /status subresource."""
 
 from collections.abc import Mapping, Sequence
-from types import MappingProxyType
 from typing import Any
 
 import msgspec
@@ -14,7 +13,7 @@ lazy from cluster.api.client import ApiClient
 _ATTEMPTS = 5
 _AFTER_PATCH = 2
 """How often StatusWriter tries GET and PUT when it cannot patch. Its caller also retries, with a backoff."""
-_NONE: Mapping[str, str | None] = MappingProxyType({})
+_NONE: Mapping[str, str | None] = frozendict()
 
 
 def shows(service: Service, ingress: Sequence[LoadBalancerIngress]) -> bool:

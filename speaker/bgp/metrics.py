@@ -1,16 +1,14 @@
 """Prometheus metrics of BGP and BFD, under MetalLB's names."""
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from prometheus_client.core import Metric
 
 from speaker.bgp.names import ESTABLISHED
-
-if TYPE_CHECKING:
-    from announcer.bfd.table import SessionReport
-    from announcer.bgp.wire.framing import Kind
-    from speaker.bgp.peer import PeerSession
+lazy from announcer.bfd.table import SessionReport
+lazy from announcer.bgp.wire.framing import Kind
+lazy from speaker.bgp.peer import PeerSession
 
 
 def _count(messages: Mapping[Kind, int], name: str) -> int:

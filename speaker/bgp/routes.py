@@ -3,14 +3,13 @@
 from collections.abc import Mapping
 from collections.abc import Set as AbstractSet
 from ipaddress import ip_network
-from typing import TYPE_CHECKING
 
 from cluster.address import Address
 from cluster.config.model import BgpAdvertisement, Peer, Pool
 
-if TYPE_CHECKING:
-    from announcer.bgp.outgoing import Route
-    from announcer.bgp.wire.prefixes import Prefix
+# A speaker without peers never loads the BGP modules (speaker/bgp/loading.py).
+lazy from announcer.bgp.outgoing import GRACEFUL_SHUTDOWN, Route
+lazy from announcer.bgp.wire.prefixes import Prefix
 
 
 class Routes:
@@ -86,9 +85,6 @@ class Routes:
         same prefix, the route has all their communities, the highest local preference and the longest AS path. A route
         in graceful shutdown has the community 65535:0 and local preference 0 (RFC 8326).
         """
-        # Imported late, so that a speaker without peers never loads the BGP modules (speaker/bgp/loading.py).
-        from announcer.bgp.outgoing import GRACEFUL_SHUTDOWN, Route
-
         meant = {
             advertisement
             for address in self._addresses.get(prefix, ())

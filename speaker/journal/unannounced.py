@@ -2,19 +2,17 @@
 
 from collections.abc import Callable, Collection, Iterable
 from functools import cache
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from speaker.decide.diagnosis import address_problem, pooled_addresses
 from speaker.decide.obstacles import has_pods
 from speaker.decide.unannounced import POD_START_S
 from speaker.journal.causes import Reason, is_outage
 from speaker.journal.entries import UnannouncedEntry
-
-if TYPE_CHECKING:
-    from cluster.address import Address
-    from speaker.decide.changes import Decisions
-    from speaker.decide.queries import DecisionState
-    from speaker.journal.log import Log
+lazy from cluster.address import Address
+lazy from speaker.decide.changes import Decisions
+lazy from speaker.decide.queries import DecisionState
+lazy from speaker.journal.log import Log
 
 ADDRESSES_PER_TICK: Final = 200
 """How many BGP addresses are checked at once after a change that no decision names. More would delay heartbeats."""

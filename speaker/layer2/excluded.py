@@ -4,8 +4,12 @@ Imports almost nothing, since the list is needed before the responder is forked.
 """
 
 import os
+lazy import re
+
+lazy import msgspec
 
 from announcer.errors import ResponderError
+lazy from announcer.layer2.segment.interfaces import compile_exclude
 
 FILE = "/etc/metallb/excludel2.yaml"
 KEY = "announcedInterfacesToExclude"
@@ -37,12 +41,6 @@ def excluded_interfaces(path: str = FILE) -> list[str] | None:
 
 def _write(path: str, descriptor: int) -> int:
     """Write the expressions, each followed by a NUL, or an error message. Return the exit status."""
-    import re
-
-    import msgspec
-
-    from announcer.layer2.segment.interfaces import compile_exclude
-
     with open(descriptor, "w", encoding="utf-8") as pipe, open(path, "rb") as file:
         try:
             document = msgspec.yaml.decode(file.read(), type=dict[str, object] | None) or {}

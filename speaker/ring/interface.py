@@ -2,7 +2,7 @@
 
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from cluster.address import Network
 from gossip.counters import Counters
@@ -14,9 +14,7 @@ from speaker.ring.ownmetadata import Prefixes, YieldCause
 from speaker.ring.secret import SecretKeeper
 from speaker.ring.table import MemberTable
 from speaker.ring.unreachable import Reachability
-
-if TYPE_CHECKING:
-    from gossip.shell import Ring
+lazy from gossip.shell import Ring
 
 
 class NoGossip:

@@ -1,5 +1,6 @@
 """Starts the embedded API server as a process, for whoever needs one by URL."""
 
+import base64
 import contextlib
 import select
 import subprocess
@@ -33,8 +34,6 @@ def _read_line(process: subprocess.Popen[str], deadline: float) -> str:
 @contextlib.contextmanager
 def embedded(directory: Path, *options: str) -> Iterator[Endpoint]:
     """The embedded server in a process of its own, gone at the end."""
-    import base64
-
     kubeconfig = directory / "kubeconfig"
     command = [sys.executable, "-m", "chaos.lab.apiserver", "--kubeconfig", str(kubeconfig), *options]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:

@@ -16,6 +16,9 @@ from pathlib import Path
 
 import anyio
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+lazy from scapy.layers.inet import IP, TCP, UDP
+lazy from scapy.layers.inet6 import IPv6
+lazy from scapy.utils import PcapReader
 
 from tests.interop.network import network
 from tests.interop.peers import KEY, ROOT, Memberlist, Peer, Serf, build
@@ -90,10 +93,6 @@ class Capture:
 
     def read(self, file: Path) -> None:
         """Take in a file of tcpdump's."""
-        from scapy.layers.inet import IP, TCP, UDP
-        from scapy.layers.inet6 import IPv6
-        from scapy.utils import PcapReader
-
         layer = IPv6 if self.ring.ipv6 else IP
 
         with PcapReader(str(file)) as frames:

@@ -8,6 +8,11 @@ from typing import Final
 
 import structlog
 
+# A process that loads its certificate from files does not need these modules.
+lazy from cryptography import x509
+lazy from cryptography.hazmat.primitives import hashes, serialization
+lazy from cryptography.hazmat.primitives.asymmetric import ec
+
 from announcer.memoryfile import memory_file
 from vipring.daemon.flagvalues import FlagError
 from vipring.daemon.secureflags import SecureOptions
@@ -69,11 +74,6 @@ def _openssl_name(suite: str) -> str:
 
 def self_signed() -> bytes:
     """A new key and its certificate, as PEM."""
-    # Imported late: a process that loads its certificate from files does not need these modules.
-    from cryptography import x509
-    from cryptography.hazmat.primitives import hashes, serialization
-    from cryptography.hazmat.primitives.asymmetric import ec
-
     key = ec.generate_private_key(ec.SECP256R1())
     now = datetime.now(UTC)
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "vipring")])

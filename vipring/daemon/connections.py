@@ -9,7 +9,7 @@ import struct
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final, cast, override
+from typing import Final, cast, override
 
 from uvicorn.protocols.http.h11_impl import H11Protocol, RequestResponseCycle
 
@@ -31,11 +31,6 @@ one request can delay the heartbeats.
 """
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
-
-if TYPE_CHECKING:
-    _Adapter = logging.LoggerAdapter[logging.Logger]
-else:
-    _Adapter = logging.LoggerAdapter
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +76,7 @@ def is_own(client: str, server: str) -> bool:
     return peer is not None and (peer.is_loopback or peer == address(server))
 
 
-class _ClientLogger(_Adapter):
+class _ClientLogger(logging.LoggerAdapter[logging.Logger]):
     """A logger adapter that adds the client's address to uvicorn's log lines."""
 
     @property

@@ -7,6 +7,8 @@ from typing import Final
 _OWN_PACKAGES: Final = frozenset(
     {"announcer", "cluster", "controller", "election", "gossip", "reporter", "speaker", "vipring"}
 )
+_SAYS_LAZY: Final = 1
+"""The bit in the argument of the instruction IMPORT_NAME that the keyword `lazy` sets."""
 
 
 def make_imports_cheap() -> None:
@@ -16,9 +18,9 @@ def make_imports_cheap() -> None:
     """
     gc.disable()
     # anyio needs it to renew a rejected token, which must work without a free file descriptor.
-    import queue  # noqa: F401
+    import queue  # noqa: F401, PLC0415  (at the top of this file, the forks would inherit it)
 
-    sys.set_lazy_imports_filter(_is_library)
+    sys.set_lazy_imports_filter(_may_be_lazy)
     sys.set_lazy_imports("all")
 
 
@@ -32,5 +34,10 @@ def tune_garbage_collector() -> None:
     gc.enable()
 
 
-def _is_library(importer: str | None, *_: object) -> bool:
-    return importer is not None and importer.partition(".")[0] not in _OWN_PACKAGES
+def _may_be_lazy(importer: str | None, *_: object) -> bool:
+    """Allow it for every import of a library, and for those of ours that say `lazy`."""
+    if importer is not None and importer.partition(".")[0] not in _OWN_PACKAGES:
+        return True
+    # Python also asks about an import that says `lazy`, but does not pass that on. The running instruction has it.
+    frame = sys._getframe(1)  # noqa: SLF001  (a documented function)
+    return bool(frame.f_code.co_code[frame.f_lasti + 1] & _SAYS_LAZY)

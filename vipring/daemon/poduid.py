@@ -5,6 +5,8 @@ import json
 from collections.abc import Mapping
 from typing import Final
 
+lazy from cluster.api.credentials import SERVICE_ACCOUNT_DIR
+
 UID_VARIABLE: Final = "VIPRING_POD_UID"
 
 
@@ -14,8 +16,6 @@ def own_pod_uid(env: Mapping[str, str]) -> str:
     Without the variable, it is read from the service account's token. That serves a workload of which only the image
     was upgraded.
     """
-    from cluster.api.credentials import SERVICE_ACCOUNT_DIR
-
     if uid := env.get(UID_VARIABLE):
         return uid
     if not env.get("KUBERNETES_SERVICE_HOST"):

@@ -7,6 +7,8 @@ import typer
 
 from vipring.kube.client import Where
 from vipring.terminal import Context, From, Json, Kubeconfig, Namespace, examples, fail
+lazy from cluster.address import parsed
+lazy from vipring.doctor import run
 
 EXAMPLES: Final = examples(
     "vipring doctor",
@@ -55,9 +57,6 @@ def doctor(
     Exit 0 if the load balancer is healthy, 1 if clients are affected or at risk, and 2 if its health is unknown. It is
     unknown if you lack a permission for a check that can find a fault. The finding NotChecked names that permission.
     """
-    from cluster.address import parsed
-    from vipring.doctor import run
-
     if saved is not None and (pre or connect or bundle):
         fail("--from reads no cluster, so it excludes --pre, --connect and --bundle", 2)
     if api_address is not None and saved is not None:

@@ -14,6 +14,7 @@ import time
 from dataclasses import dataclass
 from types import TracebackType
 from typing import Final, Self
+lazy import resource
 
 from vipring.drill.errors import DrillError
 from vipring.drill.exchange import Exchange, Failure, Response
@@ -257,8 +258,6 @@ def _most_followed(in_flight: int) -> int:
     if sys.platform == "win32":
         allowed = _WINDOWS_SOCKETS
     else:
-        import resource
-
         allowed, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
     return min(MOST_FOLLOWED, allowed - in_flight - _OTHER_FILES)
 

@@ -2,7 +2,7 @@
 
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Final
+from typing import Annotated, Final
 
 import typer
 
@@ -23,11 +23,12 @@ from vipring.terminal import (
     service_key,
     tell,
 )
-
-if TYPE_CHECKING:
-    from vipring.drill.run import DrillOptions, Played
-    from vipring.drill.target import Target
-    from vipring.drill.website import Website
+lazy from vipring.drill.cluster import Cluster
+lazy from vipring.drill.report import after, before, document
+lazy from vipring.drill.run import DrillOptions, Played, play, prepare
+lazy from vipring.drill.target import Target
+lazy from vipring.drill.website import Website, website
+lazy from vipring.kube import lab
 
 EXAMPLES = examples(
     "vipring drill default/nginx",
@@ -128,9 +129,6 @@ def drill(
     pods/proxy and pods/log. Exit 1 if the drill was refused, the cluster did not recover, or --max-outage or --max-wait
     was exceeded.
     """
-    from vipring.drill.run import DrillOptions
-    from vipring.kube import lab
-
     service_key(service)
     if url is not None and udp_question is not None:
         fail("--url and --udp-question exclude each other", 2)
@@ -166,8 +164,6 @@ def drill(
 
 
 def _website(url: str | None, cacert: Path | None, *, insecure: bool) -> Website | None:
-    from vipring.drill.website import website
-
     if url is None:
         if cacert or insecure:
             fail("--cacert and --insecure need --url", 2)
@@ -179,10 +175,6 @@ def _website(url: str | None, cacert: Path | None, *, insecure: bool) -> Website
 
 
 def _drill(where: Where, key: str, how: DrillOptions, *, yes: bool, needs_tcp: bool) -> tuple[Target, Played]:
-    from vipring.drill.cluster import Cluster
-    from vipring.drill.report import before
-    from vipring.drill.run import play, prepare
-
     async def act(cluster: Cluster, aim: Target) -> Played:
         if not yes and await prepare(cluster, key, how) != aim:
             raise DrillError("addresses have moved since you were asked: nothing was touched, start again")
@@ -213,8 +205,6 @@ def _tell(
     *,
     as_json: bool,
 ) -> None:
-    from vipring.drill.report import after, document
-
     found = document(aim, played, max_outage_s, max_wait_s)
     if as_json:
         print_json(found)

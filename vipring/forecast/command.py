@@ -6,6 +6,7 @@ import typer
 
 from vipring.kube.client import Where
 from vipring.terminal import Context, From, Json, Kubeconfig, Namespace, duration_option, examples
+lazy from vipring.forecast import run
 
 EXAMPLES: Final = examples(
     "vipring forecast",
@@ -39,8 +40,6 @@ def forecast(
     Exit 2 if no forecast can be made. With --max-outage, exit 1 if an outage can last longer, or else 2 if one is
     unknown, as after a missing permission. A route that cannot be followed only gets a warning.
     """
-    from vipring.forecast import run
-
     if saved is not None:
         found = run.from_bundle(saved, node)
     else:

@@ -5,16 +5,13 @@ import time
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable
 from statistics import median
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 import anyio
 
 from cluster.errors import ApiError, ClusterError
 from vipring.httpapi import OTHER_POD
-
-if TYPE_CHECKING:
-    from cluster.api.client import ApiClient
-
+lazy from cluster.api.client import ApiClient
 
 AT_ONCE: Final = 20
 """The number of concurrent requests when all Pods are queried."""

@@ -2,7 +2,7 @@
 
 import re
 from contextlib import suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from cluster.errors import ClusterError
 from cluster.objects import ConfigMap, Container, EndpointSlice, Service
@@ -11,11 +11,15 @@ from speaker.ring.compatibility import speaker_of
 from speaker.status import ServiceDiagnosis
 from speaker.statusparts import service_diagnosis
 from vipring.kube.objects import Ref
-
-if TYPE_CHECKING:
-    from cluster.api.client import ApiClient
-    from cluster.config.model import Config
-    from vipring.kube.pods import RunningPod
+lazy from cluster.api.client import ApiClient
+lazy from cluster.config.model import Config
+lazy from cluster.config.reading import applicable
+lazy from cluster.config.resources.kinds import POOL, Resource
+lazy from cluster.config.sources import Sources
+lazy from cluster.services.ownslices import PartialList, read_counts
+lazy from election.order import Order
+lazy from speaker.decide.decider import Decider
+lazy from vipring.kube.pods import RunningPod
 
 _KEY: Final = re.compile(r"[a-z0-9-]{1,63}/[a-z0-9-]{1,63}")
 
@@ -26,10 +30,6 @@ async def look_up(client: ApiClient, speaker: RunningPod, key: str) -> ServiceDi
     Return None if the Service does not exist. Also return None if it qualifies for announcement, because the speaker's
     cache is then merely lagging. The endpoints and pools stay empty if they cannot be read.
     """
-    from cluster.services.ownslices import PartialList, read_counts
-    from election.order import Order
-    from speaker.decide.decider import Decider
-
     if not _KEY.fullmatch(key):
         return None
     namespace, name = key.split("/")
@@ -56,10 +56,6 @@ async def look_up(client: ApiClient, speaker: RunningPod, key: str) -> ServiceDi
 
 async def _pools(client: ApiClient, speaker: RunningPod, lb_class: str) -> Config | None:
     """Read a configuration with the speaker's pools, to tell whether a Service's address came from one."""
-    from cluster.config.reading import applicable
-    from cluster.config.resources.kinds import POOL, Resource
-    from cluster.config.sources import Sources
-
     namespace, config_map = speaker.config_map
     sources = Sources(lb_class)
     with suppress(ClusterError):

@@ -25,6 +25,7 @@ from gossip.simulator.shrink import shrink
 from gossip.simulator.trial import Outcome, Setting, run
 from vipring.savedtext import encoding_of
 from vipring.tables import print_table, table
+lazy from vipring.simulate.plot import plot
 
 
 class SimulateError(Exception):
@@ -166,8 +167,6 @@ def command(
         if json_file is not None:
             json_file.write_bytes(msgspec.json.format(msgspec.json.encode(report), indent=2) + b"\n")
         if plot_file is not None:
-            from vipring.simulate.plot import plot
-
             plot_file.write_text(plot(campaign), encoding="utf-8")
     except OSError as error:
         raise SimulateError(f"{error.filename}: {error.strerror}") from None

@@ -15,6 +15,7 @@ from vipring.terminal import (
     examples,
     fail,
 )
+lazy from vipring.status import follow, goals
 
 EXAMPLES: Final = examples(
     "vipring status",
@@ -80,8 +81,6 @@ def status(
     once it is over, and with at least 1 if it times out. If clients fail although all is well here, run
     `vipring doctor`.
     """
-    from vipring.status import follow, goals
-
     of_cluster = {
         "--wait-drained": wait_drained is not None,
         "--wait-rotated": wait_rotated,

@@ -9,6 +9,7 @@ from vipring.history.select import Window
 from vipring.kube.client import Where
 from vipring.terminal import Context, EitherNamespace, From, Json, Kubeconfig, examples, fail
 from vipring.times import DURATIONS_ALLOWED, LOCAL_MOMENTS_ALLOWED, duration, local_moment
+lazy from vipring.timeline.run import run
 
 EXAMPLES: Final = examples(
     "vipring timeline",
@@ -95,8 +96,6 @@ def timeline(
                 2,
             )
         window = window._replace(end=end, end_ago_s=ago_s or 0.0)
-    from vipring.timeline.run import run
-
     run(
         name,
         window,

@@ -4,10 +4,14 @@ import contextlib
 from typing import Annotated, Final
 
 import typer
+lazy import anyio
 
 from vipring.kube.client import SourceError, Where
 from vipring.kube.installation import locate
 from vipring.terminal import Context, From, Kubeconfig, Namespace, examples, fail
+lazy from cluster.api.client import system_reason
+lazy from vipring.kube.bundlefile import BundleError, evaluating
+lazy from vipring.ui import run, server
 
 EXAMPLES: Final = examples(
     "vipring ui --open",
@@ -40,12 +44,6 @@ def ui(
 
     The server listens on 127.0.0.1 until Ctrl-C. It queries the cluster only while a browser tab shows the page.
     """
-    import anyio
-
-    from cluster.api.client import system_reason
-    from vipring.kube.bundlefile import BundleError, evaluating
-    from vipring.ui import run, server
-
     try:
         listener = server.listen(port)
     except OSError as error:

@@ -27,6 +27,7 @@ from announcer.layer2.segment.interfaces import DEFAULT_EXCLUDE, InterfaceView, 
 from announcer.layer2.segment.ports import PortState
 from announcer.layer2.wire import arp
 from announcer.layer2.wire.frame import Wire
+lazy from announcer.layer2.wire import ndp
 
 _MAX_SLEEP_S = 0.11
 """The longest time that the event loop sleeps in `poll`.
@@ -367,8 +368,6 @@ def _wire(version: int) -> Wire:
     """Return the module for ARP or NDP. NDP is imported lazily, to keep the ARP responder small."""
     if version == 4:
         return arp
-    from announcer.layer2.wire import ndp
-
     return ndp
 
 

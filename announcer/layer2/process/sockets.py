@@ -8,6 +8,7 @@ from typing import Final
 from announcer.layer2.process.filters import INTERFACE, PACKET_TYPE, assembled, attach_filter
 from announcer.layer2.segment.interfaces import InterfaceView
 from announcer.layer2.wire.arp import FOREIGN_BYTES
+lazy from announcer.layer2.wire.mld import QUERY
 
 FRAME_BYTES: Final = 256
 """How many bytes of each frame are read. Every request that gets a reply is shorter."""
@@ -44,8 +45,6 @@ def _arp_of(interface: int) -> bytes:
 
 def _ndp_of(interface: int) -> bytes:
     """Classic BPF: this interface's solicitations, advertisements and MLD queries for this host or a group."""
-    from announcer.layer2.wire.mld import QUERY
-
     return assembled(
         (0x28, 0, 0, 20),  # load next header and hop limit; NDP below 255 was forwarded by a router
         (0x15, 3, 0, _ICMPV6 << 8 | 255),

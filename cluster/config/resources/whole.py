@@ -4,7 +4,6 @@ import dataclasses
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import partial
-from types import MappingProxyType
 from typing import Final, NamedTuple
 
 from cluster.annotations import bad_values, ignored
@@ -45,7 +44,7 @@ Resources = Mapping[Kind, Mapping[str, Resource]]
 """The `metallb.io` objects of a namespace, keyed by kind and then by name."""
 _BGP_KINDS: Final = (PEER, BGP_ADVERTISEMENT, BFD_PROFILE, COMMUNITY)
 _NOTHING: Final = LastGood()
-_NO_VERSIONS: Final[Resources] = MappingProxyType({})
+_NO_VERSIONS: Final[Resources] = frozendict()
 
 
 class Finding(NamedTuple):
@@ -183,7 +182,7 @@ class _Reader:
         config = Config(
             pools,
             tuple(peers[name] for name in sorted(peers)),
-            MappingProxyType(plain),
+            frozendict(plain),
             source="resources",
             invalid_pools=self._read_invalid_pools(aliases),
             pool_errors={error.name: error.text for error in self.errors if error.kind is POOL},

@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
-from types import MappingProxyType
 from typing import NamedTuple
 
 from cluster.address import Address
@@ -128,7 +127,7 @@ class ResultsByNamespace(NamedTuple):
     """The probe results by namespace. `default` is for those with no probed Pod on a silent or returning node."""
 
     default: NamespaceResults = NamespaceResults()
-    own: Mapping[str, NamespaceResults] = MappingProxyType({})
+    own: Mapping[str, NamespaceResults] = frozendict()
 
     def of(self, namespace: str) -> NamespaceResults:
         """Return a namespace's own probe results, or else the default ones."""

@@ -5,7 +5,6 @@ Those from IPV6 on speak NDP, the others ARP. A schedule has segments of one fam
 
 from collections.abc import Mapping
 from ipaddress import ip_interface, ip_network
-from types import MappingProxyType
 from typing import Final
 
 from announcer.layer2.segment.interfaces import InterfaceView
@@ -17,7 +16,7 @@ from tests.simulation.announcer.switch import Switch
 
 IPV6: Final = 5
 """The first segment of IPv6."""
-NETWORKS: Final[Mapping[int, Network]] = MappingProxyType(
+NETWORKS: Final[Mapping[int, Network]] = frozendict(
     {
         1: ip_network("198.18.0.0/16"),
         2: ip_network("198.19.0.0/16"),

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import cache, partial
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from announcer.layer2.claims.states import ANSWERING, ANYONE, State
 from announcer.layer2.messages import (
@@ -46,9 +46,7 @@ from speaker.ticks import RENEW_S
 from tests.simulation.announcer.api import Change, Vip
 from tests.simulation.announcer.lans import NETWORKS, Port, address_of, gateway_mac, gateway_of, wire_of
 from tests.unit.speaker.builders import our_meta, view
-
-if TYPE_CHECKING:
-    from tests.simulation.announcer.segment import Segment
+lazy from tests.simulation.announcer.segment import Segment
 
 KEY = signed.claim_key(b"k" * 32)
 WAKE_S = 0.0001

@@ -2,7 +2,6 @@
 
 import random
 from collections.abc import Mapping
-from types import MappingProxyType
 from typing import Final
 
 import pytest
@@ -23,7 +22,7 @@ HOST = bytes([198, 18, 0, 201])
 VIP = bytes([198, 18, 1, 0])
 OLD, NEW = bytes.fromhex("020000000001"), bytes.fromhex("020000000002")
 SCHEDULES: Final = 40
-JUDGES: Final[Mapping[str, str]] = MappingProxyType(
+JUDGES: Final[Mapping[str, str]] = frozendict(
     {
         "_judge_missed": "without reaching",
         "_judge_unserved": "nobody serves",

@@ -35,6 +35,7 @@ from gossip.simulator.host import Host
 from gossip.simulator.plans import PLANS, plan_from
 from gossip.simulator.shrink import shrink
 from gossip.simulator.trial import Setting, run
+from gossip.state import Membership
 from gossip.wire.address import Endpoint
 from gossip.wire.messages import Alive
 from tests.simulation.gossip.memberlist_model import EXPECTED, Figure, measure
@@ -278,8 +279,6 @@ def test_a_fall_of_an_incarnation_is_noticed_and_shortened(
     seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A node that takes any alive for news breaks a rule as soon as a member restarts; nothing else is to blame."""
-    from gossip.state import Membership
-
     true_alive = Membership.apply_alive
 
     def gullible(self: Membership, message: Alive, source: Endpoint, now: float, **more: Any) -> None:
@@ -311,8 +310,6 @@ def test_a_wrong_verdict_that_nobody_takes_back_is_noticed(
     seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """A member that lets itself be called dead stays dead for all others, though it answers them."""
-    from gossip.state import Membership
-
     monkeypatch.setattr(Membership, "_refute", lambda *_: None)
     simulation = formed(seed, 4)
     checks = Checks(simulation, Bounds.of(simulation.config, 4, 0.0), simulation.now + 20.0)

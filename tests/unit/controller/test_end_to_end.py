@@ -7,9 +7,10 @@ import msgspec
 import pytest
 from prometheus_client import generate_latest
 
-from cluster.errors import CredentialsError
+from cluster.errors import ApiError, CredentialsError
 from cluster.objects import Service
 from cluster.services.inventory import VIEW, Inventory
+from cluster.services.status import StatusWriter
 from controller.lease import Timers
 from controller.main import Controller
 from controller.options import ControllerOptions
@@ -184,9 +185,6 @@ async def test_the_api_server_may_be_away_at_the_start_and_in_the_middle(bench: 
 
 @pytest.mark.system
 async def test_a_write_that_fails_is_tried_again(bench: Bench, monkeypatch: pytest.MonkeyPatch) -> None:
-    from cluster.errors import ApiError
-    from cluster.services.status import StatusWriter
-
     refusals = [ApiError(403, "Forbidden", "no"), ApiError(503, "ServiceUnavailable", "busy"), None]
     real = StatusWriter.write
 

@@ -1,5 +1,6 @@
 """Who may announce, under both orders, and the reason for everybody else."""
 
+import hashlib
 from ipaddress import ip_address, ip_network
 
 import pytest
@@ -188,8 +189,6 @@ def test_a_service_may_change_its_address() -> None:
 def test_a_death_hashes_only_for_the_dead_nodes_addresses(
     nodes: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    import hashlib
-
     made = Election(Order.CURRENT)
     names = [f"n{index}" for index in range(nodes)]
     for name in names:

@@ -3,6 +3,7 @@
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+lazy from scapy.contrib.bfd import BFD
 
 from announcer.bfd.packet import PACKET_BYTES, Packet, State, decode, diagnostic_words
 from tests.unit.announcer.bfd.pair import packet
@@ -16,8 +17,6 @@ def test_there_and_back(one):
 
 @given(PACKETS)
 def test_scapy_reads_the_same(one):
-    from scapy.contrib.bfd import BFD
-
     read = BFD(one.encode())
     assert (read.version, read.len, read.sta, read.diag) == (1, PACKET_BYTES, one.state, one.diagnostic)
     assert (read.my_discriminator, read.your_discriminator) == (one.mine, one.yours)

@@ -1,9 +1,11 @@
 """How the resident processes start, refuse to start, and end: as processes."""
 
+import ast
 import os
 import socket
 import subprocess
 import sys
+from importlib.util import find_spec
 from ipaddress import ip_network
 from pathlib import Path
 
@@ -93,7 +95,7 @@ def test_flags_are_checked_before_anything_heavy_is_imported() -> None:
     )
 
 
-def test_only_the_libraries_import_lazily() -> None:
+def test_only_the_libraries_import_lazily_without_saying_so() -> None:
     script = """
 import gc, importlib, sys
 from vipring.daemon import imports
@@ -103,15 +105,22 @@ for name in ("controller.main", "reporter.main", "speaker.main", "vipring.daemon
 imports.tune_garbage_collector()
 assert gc.isenabled()
 for name, module in list(sys.modules.items()):
-    if module and any(type(value).__name__ == "lazy_import" for value in vars(module).values()):
-        print(name.partition(".")[0])
+    for key, value in vars(module or gc).items():
+        if type(value).__name__ == "lazy_import":
+            print(name, key)
 """
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
-    lazy = set(done.stdout.split())
-    assert {"httpx2", "prometheus_client", "starlette", "uvicorn"} <= lazy
-    assert lazy.isdisjoint(
-        path.parent.name for path in Path(resident.__file__).parents[2].glob("*/__init__.py")
-    )
+    lazy = {tuple(line.split()) for line in done.stdout.splitlines()}
+    assert {"httpx2", "prometheus_client", "starlette", "uvicorn"} <= {
+        name.partition(".")[0] for name, _ in lazy
+    }
+    assert ("speaker.bgp.announcer", "PeerSessions") in lazy
+    root = Path(resident.__file__).parents[2]
+    for name, key in lazy:
+        if (root / name.partition(".")[0] / "__init__.py").exists():
+            tree = ast.parse(Path(find_spec(name).origin).read_text())
+            declared = [one for node in tree.body if getattr(node, "is_lazy", 0) for one in node.names]
+            assert key in [one.asname or one.name for one in declared], name
 
 
 @pytest.mark.system

@@ -303,7 +303,7 @@ def test_who_may_read_the_status():
 
 def test_a_speaker_takes_what_metallb_016_is_started_with(tmp_path, monkeypatch):
     (tmp_path / "namespace").write_text("lb")
-    monkeypatch.setattr("cluster.api.credentials.SERVICE_ACCOUNT_DIR", tmp_path)
+    monkeypatch.setattr("vipring.daemon.flags.SERVICE_ACCOUNT_DIR", tmp_path)
     env = {**RING, "METALLB_ML_NAMESPACE": "", "METALLB_POD_NAME": "speaker-x", "METALLB_BGP_TYPE": "frr"}
     argv = [
         "--log-level=warn",

@@ -8,7 +8,6 @@ from ipaddress import ip_network
 
 import pytest
 
-from cluster.api import credentials
 from tests.unit.vipring.daemon.serving import pages, served
 from vipring.daemon.localsocket import is_local
 from vipring.daemon.login import PROXY_HEADERS, Login
@@ -116,7 +115,7 @@ def test_only_the_socket_of_a_client_makes_a_caller_local(host, family):
 
 
 def test_without_the_variable_the_uid_comes_from_the_token(tmp_path, monkeypatch):
-    monkeypatch.setattr(credentials, "SERVICE_ACCOUNT_DIR", tmp_path)
+    monkeypatch.setattr("vipring.daemon.poduid.SERVICE_ACCOUNT_DIR", tmp_path)
     in_pod = {"KUBERNETES_SERVICE_HOST": "198.18.0.1"}
     assert own_pod_uid(in_pod) == ""
     for token in ("opaque", "a.b.c", "a.W10.c"):
