@@ -72,13 +72,3 @@ class Counters:
     """Events dropped because the application did not read them in time. `Ring` counts them."""
     messages_lost: int = 0
     """Peers' user messages and states dropped because the application did not read them in time. `Ring` counts them."""
-
-    @property
-    def packets_in(self) -> int:
-        """The total number of received packets."""
-        return sum(kind.packets for kind in self.received.values())
-
-    @property
-    def packets_out(self) -> int:
-        """The total number of sent packets."""
-        return sum(kind.packets for kind in self.sent.values())

@@ -12,6 +12,8 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from cluster.api.tls import ClientTls
+
 
 @dataclass(frozen=True)
 class Pair:
@@ -86,3 +88,8 @@ def issue(
     for extension in extensions:
         builder = builder.add_extension(extension, critical=False)
     return Pair(builder.sign(signer, hashes.SHA256()), key)
+
+
+def client_tls(**options) -> ssl.SSLContext:
+    """The first context of a `ClientTls`, which never reloads its files."""
+    return ClientTls(**options).contexts()[0]

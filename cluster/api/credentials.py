@@ -137,32 +137,6 @@ def in_cluster_access(environ: Mapping[str, str], directory: Path = SERVICE_ACCO
     )
 
 
-def client_tls(
-    *,
-    ca_file: Path | None = None,
-    ca_data: bytes | None = None,
-    verify: bool = True,
-    cert_file: Path | None = None,
-    cert_data: bytes | None = None,
-    key_file: Path | None = None,
-    key_data: bytes | None = None,
-) -> ssl.SSLContext:
-    """Create a TLS context that trusts only the given CA, or the system's CAs if none is given.
-
-    Unlike `ClientTls`, it never reloads the files. Raises a CredentialsError that names an unusable file.
-    """
-    tls = ClientTls(
-        ca_file=ca_file,
-        ca_data=ca_data,
-        verify=verify,
-        cert_file=cert_file,
-        cert_data=cert_data,
-        key_file=key_file,
-        key_data=key_data,
-    )
-    return tls.contexts()[0]
-
-
 def _checked_token(text: str, origin: str) -> str:
     token = text.strip()
     if not token or not token.isascii() or not token.isprintable() or " " in token:

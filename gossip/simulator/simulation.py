@@ -1,6 +1,6 @@
 """The discrete-event simulation of a ring's hosts and network.
 
-The seed determines everything, so a run always has the same transcript.
+The seed determines everything, so a run always has the same events.
 """
 
 import heapq
@@ -346,10 +346,6 @@ class Simulation:
         """
         gone = {name for name, host in self._hosts.items() if host.node is None}
         return all(host.absent == gone for host in self._hosts.values() if host.node is not None)
-
-    def transcript(self) -> list[str]:
-        """Return one line for each member event, with times relative to the start."""
-        return [happening.line() for happening in self.happenings]
 
     def _run(self, end: float, reached: Callable[[], bool]) -> bool:
         events = self._events

@@ -91,7 +91,7 @@ def test_bfdd_and_the_speaker_tell_each_other_of_an_orderly_end(speaker, bfdd):
     speaker.wait_for(THEIRS, "up", since=ended["at"])
     assert "down" not in speaker.paths(THEIRS)
     shown(bfdd, OURS, status="up")
-    speaker.say(admin_down=True)
+    speaker.want()
     for peer in (OURS, OURS6):
         shown(bfdd, peer, status="down", remote_diagnostic="administratively down")
 

@@ -46,10 +46,9 @@ def test_a_cut_is_a_failure_and_heals(pair):
 def test_an_orderly_end_is_told_and_the_process_ends(pair):
     _, left, right = pair
     child = left.told[0]["pid"]
-    left.say(admin_down=True)
+    left.want()
     right.wait_for(LEFT, "adminDown")
     wait_for(lambda: not running(child), lambda: f"process {child} runs without sessions")
-    left.want((RIGHT, LEFT))
     left.end()
     assert left.paths(RIGHT) == ["waiting", "up"]
     assert right.paths(LEFT) == ["waiting", "up", "adminDown"]

@@ -22,7 +22,7 @@ from chaos.lab.errors import DeadlineError, LabError
 from chaos.lab.kubeconfig import kubeconfig_text, write_private
 from chaos.lab.kubernetes.audit import POLICY, AuditLog
 from chaos.lab.kubernetes.programs import program
-from cluster.api.credentials import client_tls
+from cluster.api.tls import ClientTls
 
 HOUSEKEEPING: Final = ("serviceaccount", "root-ca-cert-publisher", "namespace", "garbagecollector", "job")
 """The control loops that a cluster without nodes needs."""
@@ -188,7 +188,7 @@ class ControlPlane:
         """An administrator's."""
         return httpx2.Client(
             base_url=self.url,
-            verify=client_tls(ca_data=self.ca_pem.encode()),
+            verify=ClientTls(ca_data=self.ca_pem.encode()).contexts()[0],
             headers={"authorization": f"Bearer {self.token}"},
             timeout=30,
             trust_env=False,

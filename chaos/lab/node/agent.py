@@ -33,9 +33,10 @@ from chaos.lab.pods.podnet import AddressBook
 from chaos.lab.settings import AgentSettings
 from chaos.lab.tools import set_sysctl
 from cluster.api.client import ApiClient
-from cluster.api.credentials import Access, StaticToken, client_tls
+from cluster.api.credentials import Access, StaticToken
 from cluster.api.events import EventRecorder
 from cluster.api.reflector import Reflector
+from cluster.api.tls import ClientTls
 from cluster.api.watch import Change, Deleted, Upserted
 from cluster.api.wire import KubeObject
 from cluster.errors import ApiError, ClusterError
@@ -304,7 +305,7 @@ def _condition(kind: str, status: str, reason: str, text: str, now: str) -> dict
 async def _run(settings: AgentSettings) -> None:
     access = Access(
         server=f"https://{API_ADDRESS}:{API_PORT}",
-        tls=client_tls(ca_data=settings.ca_pem.encode()),
+        tls=ClientTls(ca_data=settings.ca_pem.encode()),
         token=StaticToken(settings.token, "lab"),
     )
     async with ApiClient(access, user_agent="lab-agent") as api, anyio.create_task_group() as tasks:

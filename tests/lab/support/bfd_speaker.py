@@ -102,8 +102,6 @@ async def main():
                 threading.Thread(target=burn, args=[command["burn"]]).start()
             if "stall" in command:
                 burn(command["stall"])
-            if "admin_down" in command:
-                bfd.admin_down()
         tasks.cancel_scope.cancel()
 
 

@@ -1,8 +1,10 @@
 """Simulated rings with the fast lane, crashes in them, and what their members told."""
 
 import random
+from collections.abc import Mapping
 
 from gossip.config import SwimConfig
+from gossip.counters import Traffic
 from gossip.fastconfig import FastLaneConfig
 from gossip.member import MemberView
 from gossip.outputs import MemberDead
@@ -73,3 +75,8 @@ def told(simulation: Simulation, kind: type, about: str | None = None) -> list[H
 def subject(happening: Happening) -> str | None:
     view = getattr(happening.what, "view", None)
     return view.name if isinstance(view, MemberView) else None
+
+
+def packets(traffic: Mapping[str, Traffic]) -> int:
+    """The packets of all message types."""
+    return sum(kind.packets for kind in traffic.values())

@@ -12,6 +12,7 @@ from gossip.member import MemberState
 from gossip.outputs import MemberDead, Refuted
 from gossip.simulator import Network, Simulation
 from tests.simulation.gossip.rings import FAST, crash, dead, ring
+from tests.simulation.gossip.transcript import transcript
 
 THREE_MISSES = SwimConfig(fast_lane=FastLaneConfig(misses=3))
 
@@ -393,7 +394,7 @@ def test_a_ring_of_plain_members_is_the_same_with_and_without_the_lane(seed: int
         simulation.run(30.0)
         simulation.leave(names[4])
         simulation.run(10.0)
-        return [*simulation.transcript(), str(simulation.datagrams), str(simulation.datagram_bytes)]
+        return [*transcript(simulation), str(simulation.datagrams), str(simulation.datagram_bytes)]
 
     first = run(SwimConfig())
     assert first == run(FAST)
@@ -409,11 +410,11 @@ def test_those_that_watch_each_other_tick_together(seed: int, members: int) -> N
     moments = 0
     packets = 0
     slice_s = 0.005
-    before = {name: simulation.node(name).counters.packets_in for name in names}
+    before = {name: packets(simulation.node(name).counters.received) for name in names}
     for _ in range(1000):
         simulation.run(slice_s)
         for name in names:
-            came = simulation.node(name).counters.packets_in
+            came = packets(simulation.node(name).counters.received)
             moments += came > before[name]
             packets += came - before[name]
             before[name] = came

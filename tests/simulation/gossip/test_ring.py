@@ -10,6 +10,7 @@ from gossip.outputs import MemberDead, MemberJoined, MemberLeft, MemberSuspect, 
 from gossip.simulator import Network, Simulation
 from gossip.wire.keyring import Keyring
 from tests.simulation.gossip.rings import subject, told
+from tests.simulation.gossip.transcript import transcript
 
 LOSSY = Network(loss=0.01)
 
@@ -69,7 +70,7 @@ def test_fifty_members_for_ten_minutes_with_loss_and_three_deaths(seed: int) -> 
         assert set(simulation.node(name).former()) == set(victims), "but could be joined again"
     assert {subject(happening) for happening in told(simulation, MemberDead)} == set(victims)
     again, _, _ = ten_minutes(seed)
-    assert (again.transcript(), again.datagrams) == (simulation.transcript(), simulation.datagrams)
+    assert (transcript(again), again.datagrams) == (transcript(simulation), simulation.datagrams)
 
 
 def test_the_same_seed_gives_the_same_run_and_another_another(seed: int) -> None:
@@ -79,7 +80,7 @@ def test_the_same_seed_gives_the_same_run_and_another_another(seed: int) -> None
         simulation.run(20.0)
         simulation.launch(names[3], join=names[:1])
         simulation.run(10.0)
-        return [*simulation.transcript(), str(simulation.datagrams)]
+        return [*transcript(simulation), str(simulation.datagrams)]
 
     first = run(seed)
     assert first == run(seed)

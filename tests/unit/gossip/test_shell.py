@@ -61,7 +61,7 @@ async def test_three_join_one_crashes_one_leaves() -> None:
         await b.leave(timeout_s=PATIENCE_S)
         await receive_event(a, MemberLeft)
         assert a.counters.deaths >= 1
-        assert a.counters.packets_in > 0
+        assert any(kind.packets for kind in a.counters.received.values())
         assert not a.counters.rejected
 
 

@@ -10,11 +10,10 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import padding, rsa
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from cluster.api.credentials import client_tls
 from cluster.api.issuers import signed
 from cluster.api.tls import ClientTls, certificates
 from cluster.errors import CredentialsError
-from tests.authorities import issue
+from tests.authorities import client_tls, issue
 
 FIRST = issue("first")
 SECOND = issue("second")

@@ -8,10 +8,10 @@ import anyio.abc
 import pytest
 
 from cluster.api.client import ApiClient
-from cluster.api.credentials import Access, client_tls
+from cluster.api.credentials import Access
 from cluster.api.tls import ClientTls
 from cluster.errors import UnreachableError
-from tests.authorities import issue
+from tests.authorities import client_tls, issue
 from tests.eventloop import run_ready_tasks
 from tests.unit.cluster.scripted import ScriptedServer
 
