@@ -22,9 +22,6 @@ from tests.unit.vipring.migrate.installations import thing
 
 pytestmark = [pytest.mark.slow(seconds=30), pytest.mark.anyio]
 
-EARLIER = released.images(released.LATEST)
-(EARLIER_IMAGE,) = EARLIER
-
 
 class Tools:
     """Each tool's sync of its example, with this checkout or with the latest release."""
@@ -39,7 +36,8 @@ class Tools:
         shutil.rmtree(work, ignore_errors=True)
         work.mkdir()
         chart = released.sources(released.LATEST) / "manifests/chart" if earlier else CHART
-        image = dict(zip(("repository", "tag"), EARLIER_IMAGE.split(":"), strict=True)) if earlier else {}
+        (earlier_image,) = released.images(released.LATEST)
+        image = dict(zip(("repository", "tag"), earlier_image.split(":"), strict=True)) if earlier else {}
         getattr(self, f"_{tool}")(work, chart, image)
 
     def _apply(self, text):
@@ -83,7 +81,9 @@ class Tools:
 
 @pytest.mark.parametrize("tool", ["flux", "argocd", "k3s", "umbrella", "kustomize"])
 async def test_an_empty_cluster_gets_a_ring_whose_key_stays(tool, tmp_path):
-    async with Lab(2, settings=LabSettings(kubernetes="real", images=EARLIER)) as lab:
+    async with Lab(
+        2, settings=LabSettings(kubernetes="real", images=released.images(released.LATEST))
+    ) as lab:
         tools = Tools(lab, tmp_path)
         speakers = "speaker" if tool == "kustomize" else "metallb-speaker"
 

@@ -104,8 +104,11 @@ def ci(tmp_path):
     """
     shutil.copytree(ROOT / ".ci", tmp_path / ".ci")
     (tmp_path / "bin").mkdir()
+    (tmp_path / "tmp").mkdir()
+    assert run("git", "init", "--quiet", cwd=tmp_path).returncode == 0
     (tmp_path / "bin/make").write_text(
-        '#!/bin/sh\necho "$*" >> calls; echo "$VIPRING_REQUIRE_LAB" >> required\n'
+        f'#!/bin/sh\necho "$*" >> {tmp_path}/calls; echo "$VIPRING_REQUIRE_LAB" >> {tmp_path}/required\n'
+        f'[ "$*" != test ] || {{ ls .ci/run; git rev-parse --git-dir; }} > {tmp_path}/seen 2>&1\n'
         'case "$*" in "$FAIL"*) exit 2 ;; test-kube*) echo built > vipring-image.tar ;;'
         ' "$REBUILD"*) echo again > vipring-image.tar ;; esac\n'
     )
@@ -119,6 +122,7 @@ def ci(tmp_path):
             "FAIL": fail,
             "CI_BUDGET_S": budget,
             "REBUILD": rebuild,
+            "TMPDIR": str(tmp_path / "tmp"),
         }
         done = run(tmp_path / ".ci/run", *jobs, PATH=f"{tmp_path}/bin:{os.environ['PATH']}", **variables)
         return done, (tmp_path / "calls").read_text().splitlines()
@@ -130,7 +134,7 @@ def test_ci_runs_each_stage_once_and_its_jobs_are_all_of_it(ci, tmp_path):
     done, calls = ci()
     assert done.returncode == 0, done.stderr
     assert (tmp_path / "tested.sha256").exists()
-    assert calls[0] == "test"
+    assert sorted(calls[:2]) == ["test", "venv"]
     for target, stages in {
         "test-extended": STAGES,
         "test-interop": STAGES[2:],
@@ -139,8 +143,16 @@ def test_ci_runs_each_stage_once_and_its_jobs_are_all_of_it(ci, tmp_path):
         named = (re.fullmatch(f"{target} STAGES=(.*) SLOW=(?:sample|none) .*", call) for call in calls)
         assert sorted(stage for found in named if found for stage in found[1].split()) == sorted(stages)
     apart = [call for job in ci("--list")[0].stdout.split() for call in ci(job)[1]]
-    preparations = ["node-tools", "released-image kube-programs node-programs"]
+    preparations = ["venv", "node-tools", "released-image kube-programs node-programs"]
     assert sorted(calls) == sorted(apart + preparations)
+
+
+@pytest.mark.parametrize("fail", ["nothing", "test"])
+def test_the_job_test_runs_in_a_copy_where_git_finds_no_repository(ci, tmp_path, fail):
+    done, calls = ci("test", fail=fail)
+    assert (done.returncode == 0, calls) == (fail == "nothing", ["test"])
+    assert (tmp_path / "seen").read_text().startswith(".ci/run\nfatal: not a git repository")
+    assert list((tmp_path / "tmp").iterdir()) == []
 
 
 def test_ci_requires_a_lab_and_no_kernel_of_debian_11(ci, tmp_path):
