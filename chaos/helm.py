@@ -1,5 +1,6 @@
 """vipring as its users install it: the image and the chart, today's or those of the last release."""
 
+import os
 import sys
 from collections.abc import Sequence
 from pathlib import Path
@@ -24,12 +25,13 @@ def _checkout(commit: str | None) -> Path:
 
 
 async def build_image(commit: str | None = None) -> Path:
-    """The archive of `make image BASE=debian`, which is built unless it is up to date.
+    """The archive of `make image`, which is built unless it is up to date. The variable BASE counts, as it does there.
 
     Raises LabError or ChaosError.
     """
     checkout = _checkout(commit)
-    await run_tool([sys.executable, str(checkout / "tools/build_image.py"), "--base=debian"])
+    base = os.environ.get("BASE") or "auto"
+    await run_tool([sys.executable, str(checkout / "tools/build_image.py"), f"--base={base}"])
     return checkout / "vipring-image.tar"
 
 

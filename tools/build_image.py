@@ -44,6 +44,8 @@ HOST: Final = "linux/" + {"x86_64": "amd64", "aarch64": "arm64"}.get(machine(), 
 
 _INPUTS: Final = "vipring.inputs"
 """A label of the image: the digest of all that it was built from."""
+_SOURCE: Final = "vipring.base"
+"""A label of the image: where its base came from, which is registry or debian."""
 
 _PIP: Final = "/run/vipring-pip"
 _PIP_OPTIONS: Final = (
@@ -364,13 +366,18 @@ def inputs(platform: str, bases: Mapping[str, Path]) -> str:
     return digest.hexdigest()
 
 
-def _built_from(archive: Path) -> str | None:
-    """The `inputs` of the image in an archive; None if there is no such image."""
+def source_of(archive: Path) -> str | None:
+    """Where the base of the image in an archive came from: registry or debian. None if the archive does not tell."""
+    return _label(archive, _SOURCE)
+
+
+def _label(archive: Path, name: str) -> str | None:
+    """A label of the image in an archive; None if there is no such image."""
     try:
         with tarfile.open(archive) as files:
             (entry,) = json.load(files.extractfile("manifest.json") or io.BytesIO())
             return str(
-                json.load(files.extractfile(entry["Config"]) or io.BytesIO())["config"]["Labels"][_INPUTS]
+                json.load(files.extractfile(entry["Config"]) or io.BytesIO())["config"]["Labels"][name]
             )
     except OSError, tarfile.TarError, ValueError, KeyError, TypeError:
         return None
@@ -387,10 +394,11 @@ def build(source: str, archives: Mapping[str, Path]) -> None:
     with workplace() as work:
         buildah = Buildah(work)
         bases = provide_bases(buildah, source, sorted({HOST, *archives}), work)
+        used = "registry" if bases[HOST] == cached_base("registry", HOST) else "debian"
         volumes: list[str] = []
         for platform, archive in archives.items():
             digest = inputs(platform, bases)
-            if _built_from(archive) == digest:
+            if _label(archive, _INPUTS) == digest:
                 say(f"{archive} is up to date (delete this file to build it again)")
                 continue
             if not volumes:
@@ -415,6 +423,7 @@ def build(source: str, archives: Mapping[str, Path]) -> None:
                 f"--platform={platform}",
                 *(f"--build-arg={key}={value}" for key, value in arguments.items()),
                 f"--label={_INPUTS}={digest}",
+                f"--label={_SOURCE}={used}",
                 f"--tag={name}",
                 str(ROOT),
                 show=True,

@@ -34,6 +34,7 @@ from tools.build_image import (
     default_image,
     run,
     say,
+    source_of,
     workplace,
 )
 from tools.helm_login import login_file
@@ -146,6 +147,19 @@ def check_tested(archives: Iterable[Path], checksums: Path) -> None:
         if [digest, archive.name] not in lines:
             raise BuildError(
                 f"{archive.name} is not the tested image: {checksums} lacks its SHA-256, {digest}"
+            )
+
+
+def check_base(archives: Iterable[Path], source: str) -> None:
+    """Raises BuildError unless each archive has the Dockerfile's own base, or the fallback if `source` names that."""
+    wanted = "debian" if source == "debian" else "registry"
+    for archive in archives:
+        if source_of(archive) != wanted:
+            way_out = (
+                "" if source == "debian" else ", or add BASE=debian to release the fallback on Debian 14"
+            )
+            raise BuildError(
+                f"{archive.name} does not have the base of a release; build and test it with BASE={wanted}{way_out}"
             )
 
 
@@ -314,6 +328,7 @@ def push(
     """Build what is not up to date, and push it. The charts go last, so they never name a missing image.
 
     With the checksums `tested`, nothing is built. With a `key` for `Signer`, everything is signed.
+    Either makes the push a release, which takes the base from Debian's packages only if `source` names it.
     `layout` is one of LAYOUTS, and `plain_http` allows a registry without TLS beyond loopback. Raises BuildError.
     """
     _require_helm()
@@ -325,6 +340,8 @@ def push(
         check_tested(archives.values(), tested)
     else:
         build(source, archives)
+    if tested or key:
+        check_base(archives.values(), source)
     with workplace() as work:
         login = login_file(registry.host, work)
         signer = None

@@ -55,6 +55,9 @@ jobs:
       volumes:
         - /tmp
         - /lib/modules:/lib/modules:ro
+    env:
+      # If the registry does not answer, the job fails. It must not go on with the fallback, which no release publishes.
+      BASE: registry
     # Only the job images sets this. The others' empty values do not replace it.
     outputs:
       checksums: ${{ steps.tested.outputs.checksums }}
@@ -75,7 +78,7 @@ jobs:
       - run: |
           micromamba create --yes --prefix /opt/python --override-channels -c conda-forge "python=$(cat .python-version)"
           ln -s /opt/python/bin/python3 "/usr/local/bin/python$(cat .python-version)"
-      # The lab's programs, and pip's downloads. The base images stay out, so that they have Debian's current packages.
+      # The lab's programs, and pip's downloads. The base images stay out, so that each run has the current ones.
       # A release uses no cache, so that nothing from an earlier run can reach its image.
       - if: github.ref_type != 'tag'
         uses: actions/cache@55cc8345863c7cc4c66a329aec7e433d2d1c52a9 # v6.1.0

@@ -11,6 +11,7 @@ import tarfile
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
+from typing import NamedTuple
 
 import anyio
 import anyio.abc
@@ -30,7 +31,7 @@ from tests.kube.registry import USER, Registry, flat_registry, registry
 from tests.lab.support.demo_runs import check_demo
 from tests.namespaces import in_user_namespace
 from tools import publish
-from tools.build_image import HOST, archive_of
+from tools.build_image import HOST, archive_of, source_of
 from tools.publish import CHARTS
 from vipring import __version__
 
@@ -42,6 +43,26 @@ OWN, FOREIGN = ("amd64", "arm64") if HOST == "linux/amd64" else ("arm64", "amd64
 MACHINE, ELF_MACHINE = {"arm64": ("aarch64", 183), "amd64": ("x86_64", 62)}[FOREIGN]
 LARGEST_BYTES = 92_000_000
 """This is 0.60 of release 0.5.0's archive for amd64, which held its whole base."""
+
+
+class Base(NamedTuple):
+    """What an image has from its base."""
+
+    debian: str
+    libssl: str
+    """The package's name."""
+    python: str
+    """The interpreter's path."""
+
+
+BASES = {
+    "registry": Base("bookworm", "libssl3", "/usr/local/bin/python3.15"),
+    "debian": Base("forky", "libssl3t64", "/usr/bin/python3.15"),
+}
+
+
+def base_of(architecture: str) -> Base:
+    return BASES[source_of(archive_of(f"linux/{architecture}"))]
 
 
 def readme_commands() -> list[str]:
@@ -73,8 +94,6 @@ class User:
             "SSL_CERT_DIR": str(self.registry.authorities),
             "KUBECONFIG": str(self.home / "no-cluster"),
             "REGISTRY": self.prefix,
-            # The tests ask no public registry for the base.
-            "BASE": "debian",
         }
 
     async def __call__(self, line: str, directory: Path = ROOT, *, fails: bool = False) -> str:
@@ -217,6 +236,7 @@ async def releaser(user: User, tmp_path_factory: pytest.TempPathFactory) -> Asyn
             "HOME": str(found.home),
             "HELM_CONFIG_HOME": user.variables["HELM_CONFIG_HOME"],
             "COSIGN_PASSWORD": "trial",
+            "BASE": source_of(archive_of(HOST)),
             "VERSION": __version__,
         }
         await found("cosign generate-key-pair", found.home)
@@ -252,10 +272,14 @@ async def test_the_registry_has_the_layers_of_the_tested_archive(releaser: User,
     ("arguments", "complaint"),
     [
         ("TESTED=README.md", "is not the tested image"),
+        (
+            "TESTED=$HOME/tested.sha256 BASE=$([ $BASE = debian ] && echo auto || echo debian)",
+            "does not have the base of a release",
+        ),
         ("TESTED=$HOME/tested.sha256 SIGN=$HOME/cosign.pub", "SIGN must be keyless or a key of cosign"),
     ],
 )
-async def test_other_checksums_or_a_wrong_key_push_nothing(
+async def test_other_checksums_another_base_or_a_wrong_key_push_nothing(
     releaser: User, arguments: str, complaint: str
 ) -> None:
     assert complaint in await releaser(f"make push REGISTRY=$REGISTRY/refused {arguments}", fails=True)
@@ -273,11 +297,16 @@ async def test_the_manuals_commands_verify_and_give_sboms_with_all_packages(rele
         listed = {(package["name"], package["versionInfo"]) for package in sbom["packages"]}
         assert {*locked, ("vipring", __version__)} <= listed
         assert "pip" not in dict(listed)
+        # Scanners must see the interpreter, also where no package of Debian has it.
+        assert any(
+            name in ("python", "python3.15-minimal") and version.startswith("3.15.")
+            for name, version in listed
+        )
         debs = {(one["name"], one["versionInfo"]): one for one in sbom["packages"] if "pkg:deb/" in str(one)}
         assert debs.keys() == debian_packages(architecture)
         licences = {name: one["licenseDeclared"] for (name, _), one in debs.items()}
         assert "GPL-2.0" in licences["libnftables1"]
-        assert "Apache-2.0" in licences["libssl3t64"]
+        assert "Apache-2.0" in licences[base_of(architecture).libssl]
         assert f"arch={architecture}" in json.dumps(sbom)
 
 
@@ -300,11 +329,17 @@ def debian_packages(architecture: str) -> set[tuple[str, str]]:
                 assert {f"/usr/share/doc/{name}/copyright"} < listed <= unlisted
                 unlisted -= listed
             programs = {Path(member.name).name for member in layer if "bin/" in member.name}
+            # The label that a release relies on must tell the truth.
+            base = base_of(architecture)
+            assert layer.getmember(base.python[1:]).isfile()
+            assert (
+                f"VERSION_CODENAME={base.debian}" in layer.extractfile("usr/lib/os-release").read().decode()
+            )
     assert [
         name for name in unlisted if not name.startswith(("/venv/", "/var/", "/etc/", "/usr/local/"))
     ] == []
     assert [name for name in programs if not re.fullmatch(r"python[\d.]*|.*vipring", name)] == []
-    assert {"libc6", "libnftables1", "libssl3t64", "python3.15-minimal"} <= found.keys()
+    assert {"libc6", "libnftables1", base.libssl} <= found.keys()
     return set(found.items())
 
 
@@ -351,6 +386,7 @@ async def set_up_user(lab: Lab, running: Registry, home: Path, helm: str) -> Use
         "KUBECONFIG": str(lab.kubeconfig),
         "COSIGN_PASSWORD": "trial",
         "TESTED": str(home / "tested.sha256"),
+        "BASE": source_of(archive_of(HOST)),
         "PLATFORM": HOST,
         "HOST": running.host,
         "ACCOUNT": USER,

@@ -1,10 +1,13 @@
 """What guards a release. tests/kube/test_published.py pushes to a real registry."""
 
 import hashlib
+import json
 import os
 import re
 import socket
 import subprocess
+import tarfile
+from contextlib import nullcontext
 
 import pytest
 import yaml
@@ -114,6 +117,34 @@ def test_an_archive_counts_as_tested_only_with_its_own_digest(tmp_path):
     one.write_bytes(b"rebuilt")
     with pytest.raises(BuildError, match=r"one\.tar is not the tested image"):
         check_tested([one], checksums)
+
+
+@pytest.mark.parametrize(
+    ("built", "asked", "complaint"),
+    [
+        ("registry", "auto", None),
+        ("registry", "registry", None),
+        ("debian", "debian", None),
+        ("debian", "auto", "with BASE=registry, or add BASE=debian to release the fallback"),
+        ("debian", "registry", "with BASE=registry"),
+        ("registry", "debian", "with BASE=debian$"),
+        (None, "auto", "with BASE=registry"),
+    ],
+)
+def test_a_release_has_the_fallback_as_its_base_only_on_request(tmp_path, built, asked, complaint):
+    labels = {"vipring.base": built} if built else {}
+    archive = tmp_path / "image.tar"
+    with tarfile.open(archive, "w") as files:
+        for name, content in (("manifest.json", [{"Config": "c"}]), ("c", {"config": {"Labels": labels}})):
+            (tmp_path / name).write_text(json.dumps(content))
+            files.add(tmp_path / name, name)
+    with pytest.raises(BuildError, match=complaint) if complaint else nullcontext():
+        publish.check_base([archive], asked)
+
+
+def test_the_workflow_tests_and_publishes_only_the_dockerfiles_own_base():
+    assert yaml.safe_load(WORKFLOW.read_text())["jobs"]["check"]["env"]["BASE"] == "registry"
+    assert "debian" not in WORKFLOW.read_text() + (ROOT / ".ci/run").read_text().partition("\nset ")[2]
 
 
 def test_the_manual_names_the_image_of_this_version():
