@@ -30,7 +30,7 @@ ifneq ($(and $(IS_ROOT),$(shell [ -O . ] || echo foreign)),)
 .SHELLFLAGS := tools/root-shell.sh
 endif
 
-.PHONY: help setup venv tools main-tools test-tools node-tools kernel-tools image-tools docs-tools image push wheel docs check-tag needs-lab demo lab check check-tests test needs-every-test needs-main needs-all test-extended test-newest test-all test-interop kube-programs kube-tools test-kube test-kube-newest test-kernels test-differential test-relay test-spread node-programs released-image test-nodes test-website test-bgp test-claims bench bench-failover soak fuzz mutate example generate lint lock
+.PHONY: help setup venv tools main-tools test-tools node-tools kernel-tools image-tools docs-tools image push wheel docs check-tag needs-lab demo lab check check-tests test needs-every-test needs-main needs-all test-extended test-newest test-all list-parts test-interop kube-programs kube-tools test-kube test-kube-newest test-kernels test-differential test-relay test-spread node-programs released-image test-nodes test-website test-bgp test-claims bench bench-failover soak fuzz mutate example generate lint lock
 
 ##@ Get started
 
@@ -189,6 +189,10 @@ PARTS ?= $(foreach stage,$(STAGES),"test STAGES=$(stage) SLOW=all") test-newest 
 
 test-all:  ## every test, with the slow ones (hours)
 	@$(PYTHON) -m tools.run_parts $(PARTS)
+
+# The weekly run of CI gives each part a machine.
+list-parts:
+	@printf '%s\n' $(PARTS)
 
 generate: $(STAMP)  ## rewrite the CRDs, cli.md and other generated files
 	$(BIN)/python -m tools.generate

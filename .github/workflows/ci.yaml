@@ -1,4 +1,4 @@
-# Runs the checks, and publishes a tag that passes them (docs/internals/releasing.md).
+# Runs the checks, and publishes a tag that passes them. Once a week, it runs the long tests instead (docs/internals/releasing.md).
 name: CI
 
 on:
@@ -6,13 +6,19 @@ on:
     branches: [main]
     tags: ["v*"]
   pull_request:
+  schedule:
+    - cron: "17 2 * * 6"
 
 permissions:
   contents: read
 
+# A push must not wait for the weekly run.
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+env:
+  CI_LONG: ${{ github.event_name == 'schedule' && '1' || '' }}
 
 defaults:
   run:
@@ -46,7 +52,8 @@ jobs:
       matrix:
         job: ${{ fromJSON(needs.list.outputs.jobs) }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 75
+    # GitHub ends a job after six hours.
+    timeout-minutes: ${{ github.event_name == 'schedule' && 350 || 75 }}
     # The tests use Debian's packages, and make network namespaces. buildah's store in /tmp must not be an overlay.
     # The labs load the host's modules, such as br_netfilter. Ubuntu compresses them with zstd, which Debian 12's modprobe reads.
     container:
@@ -80,7 +87,8 @@ jobs:
           ln -s /opt/python/bin/python3 "/usr/local/bin/python$(cat .python-version)"
       # The lab's programs, and pip's downloads. The base images stay out, so that each run has the current ones.
       # A release uses no cache, so that nothing from an earlier run can reach its image.
-      - if: github.ref_type != 'tag'
+      # Neither does the weekly run, whose many jobs would displace the others' caches.
+      - if: github.ref_type != 'tag' && github.event_name != 'schedule'
         uses: actions/cache@55cc8345863c7cc4c66a329aec7e433d2d1c52a9 # v6.1.0
         with:
           path: |

@@ -186,6 +186,23 @@ def test_ci_fails_if_a_later_stage_has_changed_the_image(ci, tmp_path):
     assert not (tmp_path / "tested.sha256").exists()
 
 
+def test_the_jobs_of_the_weekly_run_are_the_parts_of_test_all():
+    parts = shlex.split(planned("test-all").partition("tools.run_parts")[2])
+    assert run(".ci/run", "--list", CI_LONG="1").stdout.splitlines() == parts
+
+
+@pytest.mark.parametrize(("job", "status"), [("good WORD=again", 0), ("bad", 2), ("test", 2)])
+def test_a_weekly_job_runs_its_part_alone_and_fails_with_it(tmp_path, job, status):
+    shutil.copytree(ROOT / ".ci", tmp_path / ".ci")
+    (tmp_path / "tools").symlink_to(ROOT / "tools")
+    stand_ins = "good:\n\t@echo ran $(WORD) $(VIPRING_REQUIRE_LAB)\nbad:\n\t@false\n"
+    (tmp_path / "Makefile").write_text(f'PARTS = bad "good WORD=again"\n{stand_ins}include {ROOT}/Makefile\n')
+    done = run(".ci/run", job, cwd=tmp_path, CI_LONG="1", VIPRING_SAMPLE="1", PYTHON=sys.executable)
+    assert done.returncode == status, done.stderr
+    assert ("ran again 1" in done.stdout) == (status == 0)
+    assert ("FAILED" in done.stdout) == (job == "bad")
+
+
 def test_ci_names_its_jobs_when_it_gets_another(ci):
     done, calls = ci("test", "kube")
     assert (done.returncode, calls) == (2, [])
