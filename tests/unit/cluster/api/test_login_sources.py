@@ -87,7 +87,7 @@ def test_a_parser_error_without_a_place_names_no_line(write_kubeconfig, error, t
     def fail(_):
         raise error
 
-    monkeypatch.setattr("cluster.yamlfiles.first_document", fail)
+    monkeypatch.setattr("cluster.api.kubeconfig.first_document", fail)
     file = write_kubeconfig()
     assert problem(kubeconfig_access, [file]) == f"{file}: {text}"
 

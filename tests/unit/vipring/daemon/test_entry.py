@@ -105,9 +105,9 @@ for name in ("controller.main", "reporter.main", "speaker.main", "vipring.daemon
 imports.tune_garbage_collector()
 assert gc.isenabled()
 for name, module in list(sys.modules.items()):
-    for key, value in vars(module or gc).items():
-        if type(value).__name__ == "lazy_import":
-            print(name, key)
+    # In a global variable, a lazy name would be resolved when it is read.
+    for key in [key for key, value in vars(module or gc).items() if type(value).__name__ == "lazy_import"]:
+        print(name, key)
 """
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
     lazy = {tuple(line.split()) for line in done.stdout.splitlines()}

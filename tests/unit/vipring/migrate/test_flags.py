@@ -12,7 +12,7 @@ from cluster.api.client import ApiClient
 from tests.unit.vipring.migrate.installations import thing
 from tests.unit.vipring.migrate.situations import FRR, IMAGE, chart, installed
 from vipring.cli import app
-from vipring.migrate import command, rehearsal, shell
+from vipring.migrate import command, hookcommand, rehearsal, shell
 
 TOO_LOW = thing(
     "LimitRange", "lb", "tight", spec={"limits": [{"type": "Container", "max": {"memory": "64Mi"}}]}
@@ -44,7 +44,8 @@ def _limited_namespace(monkeypatch, tmp_path):
     monkeypatch.setenv("KUBECONFIG", str(tmp_path / "kubeconfig"))
     monkeypatch.setenv("VIPRING_CHART", msgspec.json.encode(chart(FRR)).decode())
     monkeypatch.setattr(ApiClient, "list", AsyncMock(return_value=([], "")))
-    monkeypatch.setattr(shell, "Cluster", OnPaper)
+    monkeypatch.setattr(command, "Cluster", OnPaper)
+    monkeypatch.setattr(hookcommand, "Cluster", OnPaper)
     monkeypatch.setattr(rehearsal, "listed", listed)
     monkeypatch.setattr(command, "end_as_interrupted", lambda: None)
 
