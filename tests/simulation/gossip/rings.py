@@ -77,6 +77,6 @@ def subject(happening: Happening) -> str | None:
     return view.name if isinstance(view, MemberView) else None
 
 
-def packets(traffic: Mapping[str, Traffic]) -> int:
+def total_packets(traffic: Mapping[str, Traffic]) -> int:
     """The packets of all message types."""
     return sum(kind.packets for kind in traffic.values())

@@ -410,11 +410,11 @@ def test_those_that_watch_each_other_tick_together(seed: int, members: int) -> N
     moments = 0
     packets = 0
     slice_s = 0.005
-    before = {name: packets(simulation.node(name).counters.received) for name in names}
+    before = {name: total_packets(simulation.node(name).counters.received) for name in names}
     for _ in range(1000):
         simulation.run(slice_s)
         for name in names:
-            came = packets(simulation.node(name).counters.received)
+            came = total_packets(simulation.node(name).counters.received)
             moments += came > before[name]
             packets += came - before[name]
             before[name] = came

@@ -39,7 +39,7 @@ from gossip.state import Membership
 from gossip.wire.address import Endpoint
 from gossip.wire.messages import Alive
 from tests.simulation.gossip.memberlist_model import EXPECTED, Figure, measure
-from tests.simulation.gossip.rings import packets, told
+from tests.simulation.gossip.rings import told, total_packets
 
 NAMES = [f"n{number}" for number in range(1, 11)]
 
@@ -106,8 +106,8 @@ def lost_share(seed: int, network: Network, **link: float) -> float:
         simulation.set_loss("n1", **link)
     simulation.run(3000.0)
     nodes = [simulation.node(name) for name in simulation.running()]
-    sent = sum(packets(node.counters.sent) for node in nodes)
-    return 1.0 - sum(packets(node.counters.received) for node in nodes) / sent
+    sent = sum(total_packets(node.counters.sent) for node in nodes)
+    return 1.0 - sum(total_packets(node.counters.received) for node in nodes) / sent
 
 
 @pytest.mark.heavy
@@ -153,13 +153,13 @@ def test_packets_overtake_each_other_only_when_asked_to(seed: int) -> None:
 
 def test_a_stalled_process_answers_late_but_loses_nothing(seed: int) -> None:
     simulation = formed(seed, 3)
-    before = packets(simulation.node("n2").counters.received)
+    before = total_packets(simulation.node("n2").counters.received)
     simulation.stall("n2", 4.5)
     simulation.run(4.4)
-    assert packets(simulation.node("n2").counters.received) == before
+    assert total_packets(simulation.node("n2").counters.received) == before
     assert simulation.node("n1").counters.probes_failed + simulation.node("n3").counters.probes_failed > 0
     simulation.run(0.2)
-    assert packets(simulation.node("n2").counters.received) > before
+    assert total_packets(simulation.node("n2").counters.received) > before
     simulation.run(30.0)
     assert simulation.agreed(NAMES[:3])
     assert not told(simulation, MemberDead)
@@ -180,11 +180,11 @@ def test_a_starved_process_works_off_its_socket_as_fast_as_it_can(seed: int) -> 
     simulation = formed(seed, 3, cpu_s=0.001)
     simulation.host("n1").slowness = 1000.0
     before = simulation.node("n1").counters
-    handled = packets(before.received) + packets(before.sent)
+    handled = total_packets(before.received) + total_packets(before.sent)
     simulation.run(20.0)
     after = simulation.node("n1").counters
     # A second each: what it received and sent.
-    assert 5 <= packets(after.received) + packets(after.sent) - handled <= 21
+    assert 5 <= total_packets(after.received) + total_packets(after.sent) - handled <= 21
 
 
 def test_a_clock_that_runs_fast_makes_its_member_probe_more(seed: int) -> None:
@@ -207,12 +207,12 @@ def test_a_deaf_member_hears_nothing_and_sends_on(seed: int) -> None:
     simulation = formed(seed, 3)
     simulation.set_loss("n1", loss_in=1.0)
     before = simulation.node("n1").counters
-    received = packets(before.received)
-    sent = packets(before.sent)
+    received = total_packets(before.received)
+    sent = total_packets(before.sent)
     simulation.run(10.0)
     after = simulation.node("n1").counters
-    assert packets(after.received) == received
-    assert packets(after.sent) > sent
+    assert total_packets(after.received) == received
+    assert total_packets(after.sent) > sent
     assert not simulation.reach("n1", "n2")
     assert simulation.reach("n2", "n3")
 
