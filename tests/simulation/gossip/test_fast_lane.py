@@ -11,7 +11,7 @@ from gossip.fastlane.circle import Circle
 from gossip.member import MemberState
 from gossip.outputs import MemberDead, Refuted
 from gossip.simulator import Network, Simulation
-from tests.simulation.gossip.rings import FAST, crash, dead, ring
+from tests.simulation.gossip.rings import FAST, crash, dead, ring, total_packets
 from tests.simulation.gossip.transcript import transcript
 
 THREE_MISSES = SwimConfig(fast_lane=FastLaneConfig(misses=3))
