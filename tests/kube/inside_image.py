@@ -35,7 +35,10 @@ def modules_load() -> None:
     assert len(files) > 100
     for file in files:
         if file.parts[0] != "chaos" and file.stem != "__main__":
-            importlib.import_module(".".join(file.with_suffix("").parts).removesuffix(".__init__"))
+            module = importlib.import_module(".".join(file.with_suffix("").parts).removesuffix(".__init__"))
+            # This loads what the module imports lazily.
+            for name in list(vars(module)):
+                getattr(module, name)
 
 
 def commands_have_help() -> None:
