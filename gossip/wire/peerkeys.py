@@ -3,8 +3,7 @@
 A vipring member holds several keys during a rotation of the secret, and beside older speakers. Another memberlist
 program, such as MetalLB, holds one key. So a packet is encrypted with the key that its receiver used last. If the
 receiver is unknown or has stopped answering pings, any program may run at its address, so one copy is sent for each
-key length. If it is known not to be vipring, a copy is added for each key that is held only for other programs
-(`ForeignKey`).
+key length. If it is known not to be vipring, a copy is added for each further key that may be its only one.
 """
 
 from typing import Final
@@ -115,7 +114,7 @@ class PeerKeys:
         """
         known = self._peers.get(peer)
         if known is None or known.unheard >= _UNHEARD:
-            # Send one copy per candidate key. MetalLB-only keys go first, because a vipring peer would adopt the key of
+            # Send one copy per candidate key. The further keys go first, because a vipring peer would adopt the key of
             # the last copy.
             return (self._keyring.foreign if peer in self._plain else ()) + self._keyring.sizes
         known.unheard += ping

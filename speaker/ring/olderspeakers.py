@@ -20,7 +20,7 @@ class OlderSpeakers:
     """Follows the other nodes' speaker Pods, and the metadata (`metas`) of the live members.
 
     A Pod does not show vipring's version, so its node's member decides. Without a member, the Pod is unidentified,
-    unless it has the image of this speaker's own Pod, or that of a MetalLB which hashes the secret.
+    unless its image is known to hash the secret: by MetalLB's tag, by this speaker's own Pod, or by any Pod's member.
 
     A member without a Pod never counts, or an intruder could keep the keys valid by which it has joined.
     """
@@ -32,29 +32,36 @@ class OlderSpeakers:
         self._older: set[str] = set()
         self._unidentified = Index[str]()
         """The image of each other Pod that has no member."""
+        self._current = Index[str]()
+        """The image of each other Pod whose last member has signed with the hash."""
         self._own = Index[str]()
         """The image of each Pod of this node."""
 
     def set_pod(self, name: str, pod: Pod | None) -> None:
         """Add or update a speaker Pod, or remove it if `pod` is None."""
+        known_image = self._current.values.get(name)
         self._older.discard(name)
-        self._unidentified.put(name, None)
-        self._own.put(name, None)
+        for index in (self._unidentified, self._current, self._own):
+            index.put(name, None)
         if pod is None or pod.has_ended:
             return
         node = pod.spec.node_name
         program = program_of(pod)
         image = program.image if program is not None else ""
+        # A member of vipring beside a Pod of MetalLB is that Pod's predecessor.
+        meta = self._metas.get(node) if program is None or program.ours else None
         if node == self._node:
             self._own.put(name, image)
-        elif (meta := self._metas.get(node)) is not None:
-            if _is_older(meta):
-                self._older.add(name)
-        elif program is None or not program.hashes_secret:
-            if node in self._metas:
-                self._older.add(name)
-            else:
-                self._unidentified.put(name, image)
+        elif program is not None and program.hashes_secret:
+            return
+        elif meta is not None and not _is_older(meta):
+            self._current.put(name, image)
+        elif node in self._metas:
+            self._older.add(name)
+        elif image == known_image:
+            self._current.put(name, image)
+        else:
+            self._unidentified.put(name, image)
 
     def members_changed(self, names: Iterable[str]) -> None:
         """Judge the Pods of these members again, because they have joined, changed or gone."""
@@ -74,8 +81,8 @@ class OlderSpeakers:
 
     def _other_images(self) -> set[str]:
         # If this node's Pods have different images, it is unknown which of them runs this speaker.
-        own = self._own.groups.keys() if len(self._own.groups) == 1 else ()
-        return self._unidentified.groups.keys() - own
+        own = self._own.groups if len(self._own.groups) == 1 else ()
+        return set(self._unidentified.groups).difference(self._current.groups, own)
 
 
 def _is_older(meta: Meta) -> bool:

@@ -128,6 +128,13 @@ def test_foreign_keys_are_tried_in_packets_only_for_a_plain_member() -> None:
     assert [keys.take_keys_for(OTHER, ping=True) for _ in range(4)] == [(SHORT,)] * 2 + [(HASHED,)] * 2
 
 
+def test_a_plain_member_may_have_started_with_the_later_secret() -> None:
+    later = hashed_key(b"later")
+    keys = PeerKeys(Keyring([HASHED], incoming=[later]), most=8)
+    keys.guess_key(OTHER, ours=False)
+    assert keys.take_keys_for(OTHER, ping=True) == (later, HASHED)
+
+
 def test_peers_are_bounded_and_one_key_needs_no_memory() -> None:
     keys = PeerKeys(BOTH, most=8)
     for number in range(20):

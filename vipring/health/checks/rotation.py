@@ -1,4 +1,4 @@
-"""Reports a change of the ring's keys that is under way: a new secret, or the end of the prefix keys. Pure."""
+"""Reports keys that the ring accepts beside its own: those of a former secret, and those of older speakers. Pure."""
 
 from collections.abc import Iterator
 from typing import Final

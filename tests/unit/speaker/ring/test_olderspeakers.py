@@ -61,6 +61,7 @@ class Speaker:
         (ANOTHER, RELEASED, True),
         (ANOTHER, NO_MEMBER, True),
         ("mirror.example/vipring:v0.17.0", NO_MEMBER, True),
+        ("metallb/speaker:v0.14.9", TODAY, True),
         *(
             (f"metallb/speaker:{tag}", meta, counts)
             for meta in (None, NO_MEMBER)
@@ -102,6 +103,17 @@ def test_an_older_speaker_counts_beyond_its_death_until_its_pod_has_ended():
     assert speaker.named() == ["old"]
     speaker.put("old", "n2", ANOTHER, phase="Failed")
     assert speaker.named() == []
+
+
+def test_a_member_identifies_its_image_beyond_its_death_and_for_other_pods():
+    speaker = Speaker()
+    speaker.put("first", "n2", ANOTHER)
+    speaker.hear("n2", TODAY)
+    speaker.put("second", "n3", ANOTHER)
+    speaker.hear("n2", NO_MEMBER)
+    assert speaker.named() == []
+    speaker.hear("n2", RELEASED)
+    assert speaker.named() == ["first", "second"]
 
 
 def test_no_image_identifies_a_pod_while_this_node_has_two():
