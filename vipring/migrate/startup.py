@@ -11,7 +11,13 @@ import msgspec
 
 from cluster.text import shown
 from speaker.options import SECRET_FILE
-from vipring.daemon.flags import parse_controller, parse_speaker
+from vipring.daemon.flags import (
+    controller_parser,
+    parse_controller,
+    parse_process,
+    parse_speaker,
+    speaker_parser,
+)
 from vipring.daemon.flagvalues import FlagError
 from vipring.kube.objects import Ref, Store, Tree, at, of_kind
 from vipring.kube.scheduling import PlacedNode
@@ -22,6 +28,8 @@ from vipring.migrate.workloads import Workload, controller_in
 _LOOPBACK: Final = re.compile(r"localhost|127\.[0-9.]+|::1")
 _ANY_FIELD: Final = "192.0.2.1"
 """Stands for a value that only the kubelet knows. It is valid as a name and as an address."""
+_NAME_OR_ADDRESS: Final = re.compile(r"metadata\.(name|namespace|uid)|spec\.nodeName|status\.(host|pod)IPs?")
+"""Matches the fields of a Pod for which `_ANY_FIELD` can stand. A label or an annotation may hold anything."""
 
 
 def refusals(cluster: Store, speaker: Workload, controller: Workload) -> Iterator[str]:
@@ -127,7 +135,7 @@ def of_flags(new: Workload) -> Iterator[str]:
         return
     variables = dict.fromkeys(("METALLB_NODE_NAME", "METALLB_NAMESPACE"), _ANY_FIELD)
     for name, variable in new.env.items():
-        if at(variable, "valueFrom", "fieldRef"):
+        if _NAME_OR_ADDRESS.fullmatch(at(variable, "valueFrom", "fieldRef").get("fieldPath", "")):
             variables[name] = _ANY_FIELD
         elif variable.get("value") and "$(" not in variable["value"]:
             variables[name] = variable["value"]
@@ -140,8 +148,10 @@ def of_flags(new: Workload) -> Iterator[str]:
         if new.part == "speaker":
             # With this flag, the parser does not open the secret's file.
             parse_speaker([*words, "--insecure-ring"], variables)
+            parse_process(speaker_parser(), words, variables)
         else:
             parse_controller(words, variables)
+            parse_process(controller_parser(), words, variables)
     except FlagError as error:
         yield f"vipring's {new.part} would not start: {shown(str(error), 300)}: correct it"
 

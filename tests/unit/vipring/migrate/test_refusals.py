@@ -252,6 +252,7 @@ def test_a_controller_that_must_not_be_root_needs_a_user():
     [
         ("--gratuitous-arp-interval=-5", None, "would not start: --gratuitous-arp-interval"),
         ("--gratuitous-arp-interval=$(INTERVAL)", None, None),
+        ("--health-probe-port=abc", None, "would not start: --health-probe-port"),
         ("--ml-bindport=7472", None, "set the flag --port to a free one"),
         ("--host=127.0.0.2", None, "remove --host or METALLB_HOST"),
         ("--log-level=info", "localhost", "remove --host or METALLB_HOST"),
@@ -264,6 +265,13 @@ def test_a_setting_under_which_no_speaker_would_become_ready(flag, host, said):
     if host:
         paper.speaker.container["env"].append({"name": "METALLB_HOST", "value": host})
     assert [said in line for line in paper.forward().refusals] == ([True] if said else [])
+
+
+def test_a_variable_from_an_annotation_is_not_judged():
+    paper = Paper(Installation())
+    source = {"fieldRef": {"fieldPath": "metadata.annotations['port']"}}
+    paper.speaker.container["env"].append({"name": "METALLB_ML_BIND_PORT", "valueFrom": source})
+    assert paper.forward().refusals == []
 
 
 def test_the_hook_refuses_a_move_with_a_flag_that_vipring_lacks():
