@@ -55,6 +55,9 @@ class NotingRing(StubRing):
     async def receive_wire_evidence(self, name, answer, *, own_link_proven):
         self.evidence.append((name, answer, own_link_proven))
 
+    async def set_keyring(self, keyring):
+        pass
+
     async def leave(self, timeout_s):
         self.has_left = True
 
