@@ -424,7 +424,7 @@ def test_a_responder_that_wakes_is_told_what_was_said_before() -> None:
     claims = Claims("n1", IdleResponder(), 6)
     told = Told()
     claims.introduce([b"key"])
-    lost = our_meta(eligible=False, lost=(ip_network("198.18.0.0/16"), ip_network("2001:2:0:1::/64")))
+    lost = our_meta(lost=(ip_network("198.18.0.0/16"), ip_network("2001:2:0:1::/64")))
     claims.set_members([OURS, view("n3", "198.18.0.13", meta=lost), view("plain", "198.18.0.14", meta=b"")])
     assert not claims.ring_is_here
     claims.wake(cast("Responder", told))
