@@ -129,7 +129,10 @@ class MemberFrames:
         if trailer.kind is Kind.ANSWER:
             self._receive_answer(interface, heard, trailer, now)
         elif not signer.try_accept(heard, trailer):
-            self._unsigned.hear(interface, heard, now, marked=True)
+            # A live member sends a copy for each key that others use, and this node may lack some of those keys.
+            is_alive = self._neighbours.ring.is_alive(trailer.name)
+            if not (is_alive and self._neighbours.members.is_at(interface, trailer.name, heard.sender_mac)):
+                self._unsigned.hear(interface, heard, now, marked=True)
         elif trailer.kind is Kind.HELLO:
             busy = self._receive_hello(interface, heard, trailer, now)
             if not busy and not trailer.flags:

@@ -48,15 +48,16 @@ class OlderSpeakers:
         node = pod.spec.node_name
         program = program_of(pod)
         image = program.image if program is not None else ""
-        # A member of vipring beside a Pod of MetalLB is that Pod's predecessor.
-        meta = self._metas.get(node) if program is None or program.ours else None
+        meta = self._metas.get(node)
+        # A member of the other program is the Pod's predecessor, whose end the ring has not noticed yet.
+        has_member = node in self._metas and (program is None or program.ours == (meta is not None))
         if node == self._node:
             self._own.put(name, image)
         elif program is not None and program.hashes_secret:
             return
-        elif meta is not None and not _is_older(meta):
+        elif has_member and meta is not None and not _is_older(meta):
             self._current.put(name, image)
-        elif node in self._metas:
+        elif has_member:
             self._older.add(name)
         elif image == known_image:
             self._current.put(name, image)

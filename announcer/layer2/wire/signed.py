@@ -160,11 +160,13 @@ class Signer:
     def sign_for_all(
         self, frame: Said, kind: Kind, *, to: AbstractSet[bytes] | None = None, flags: int = 0
     ) -> list[bytes]:
-        """Encode one copy of a frame for each key that the members `to` (hashed names) use, or for all keys if None.
+        """Encode one copy of a frame for each key that the members `to` (hashed names) use. None means anybody.
 
         The primary key comes last, because a receiver that has several keys replies with the last one that it saw.
         """
-        return [self._sign(key, frame, kind, flags, NO_NONCE) for key in self._keys_of(to)]
+        # Only a hello tries every key. A speaker reports a conflict for an announcement that it cannot verify.
+        keys = self._keys[::-1] if to is None and kind is Kind.HELLO else self._keys_of(to)
+        return [self._sign(key, frame, kind, flags, NO_NONCE) for key in keys]
 
     def notices(self, frame: Said, notice: Notice, to: AbstractSet[bytes]) -> list[bytes]:
         """Encode a request as a notice about its target, once for each key that the members `to` use."""
@@ -184,9 +186,9 @@ class Signer:
 
     def _keys_of(self, to: AbstractSet[bytes] | None) -> Sequence[bytes]:
         """The keys needed so that every member of `to` can verify one copy of a frame. The primary key is last."""
-        if to is None or len(self._keys) == 1:
-            return self._keys[::-1]
-        preferred = {key for name, key in self._preferred_keys.items() if name in to}
+        if len(self._keys) == 1:
+            return self._keys
+        preferred = {key for name, key in self._preferred_keys.items() if to is None or name in to}
         return [key for key in self._keys[:0:-1] if key in preferred] + [self._keys[0]]
 
     def _sign(self, key: bytes, frame: Said, kind: Kind, flags: int, nonce: bytes) -> bytes:

@@ -7,7 +7,7 @@ from ipaddress import IPv4Interface
 
 import pytest
 
-from announcer.layer2.messages import Add, Command, HandOver, Introduce, Members, Renew
+from announcer.layer2.messages import Add, Command, ForeignAnswer, HandOver, Introduce, Members, Renew
 from announcer.layer2.responder import ResponderCore
 from announcer.layer2.segment.interfaces import InterfaceView
 from announcer.layer2.wire import arp, signed
@@ -30,6 +30,7 @@ class Member:
         )
         self.core = ResponderCore(now=0.0, entropy=bytes)
         self.core.set_interfaces([self.view], now=0.0)
+        self.outputs: list[object] = []
         self.use(0.0, *keys)
 
     def use(self, now: float, *keys: bytes) -> None:
@@ -48,7 +49,7 @@ class Member:
         for due, frame in self.core.take_frames(now):
             frames.append(frame)
             self.core.frame_sent(due, success=True, now=now)
-        self.core.take_outputs()
+        self.outputs += self.core.take_outputs()
         return frames
 
     def probe(self, now: float) -> bool:
@@ -100,9 +101,11 @@ def test_it_gets_its_addresses_as_soon_as_the_other_has_the_later_key() -> None:
     assert silent_s == pytest.approx(0.0)
 
 
-def test_each_of_three_keys_is_heard_in_the_rounds_of_one_announcement() -> None:
+def test_each_key_in_use_and_no_other_is_heard_in_the_rounds_of_one_announcement() -> None:
     keys = [b"first", b"second", b"third"]
-    announces = Member(2, *keys)
+    announces = Member(2, *keys, b"unused")
+    for number, key in enumerate(keys, 3):
+        announces.receive(Member(number, key).tick_and_take_frames(0.0), 0.0)
     announces.core.receive_command(Add(0, 0.0, (VIP,), known=True), now=0.0)
     trailers = []
     for step in range(1, 300):
@@ -119,6 +122,30 @@ def test_each_of_three_keys_is_heard_in_the_rounds_of_one_announcement() -> None
     for key in keys:
         accepted = [Signer("n1", [key]).try_accept(*said) for said in trailers]
         assert any(accepted)
+    assert all(Signer("n1", keys).try_accept(*said) for said in trailers)
+
+
+@pytest.mark.parametrize(
+    ("alive", "last_byte", "conflicts"), [(True, 2, False), (True, 9, True), (False, 2, True)]
+)
+def test_a_copy_with_another_key_is_no_conflict_from_a_live_members_mac(alive, last_byte, conflicts) -> None:
+    owner = Member(1, LATER)
+    other = Member(2, LATER, EARLIER)
+    owner.core.receive_command(Members(0, 0.0, True, (other.signer.hash,) * alive), now=0.0)
+    owner.receive(other.tick_and_take_frames(0.0), 0.0)
+    owner.core.receive_command(Add(0, 0.0, (VIP,), known=True), now=0.0)
+    for step in range(300):
+        owner.tick_and_take_frames(step * STEP_S)
+    assert owner.probe(3.0)
+
+    mac = bytes([2, 0, 0, 0, 0, last_byte])
+    copy = Signer("n2", [EARLIER]).sign(
+        Said(arp.BROADCAST, mac, 2, mac, VIP, bytes(6), VIP), Kind.ANNOUNCEMENT
+    )
+    owner.receive([copy], 3.0)
+    for step in range(300, 500):
+        owner.tick_and_take_frames(step * STEP_S)
+    assert any(isinstance(output, ForeignAnswer) for output in owner.outputs) == conflicts
 
 
 def test_who_was_heard_with_the_later_key_is_answered_in_it() -> None:

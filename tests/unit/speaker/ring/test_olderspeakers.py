@@ -53,7 +53,7 @@ class Speaker:
         (OWN, TODAY, False),
         (OWN, NO_MEMBER, False),
         (OWN, RELEASED, True),
-        (OWN, None, True),
+        (OWN, None, False),
         (ANOTHER, TODAY, False),
         (ANOTHER, Meta(software="vipring", version="1.0.0"), False),
         (ANOTHER, Meta(software="vipring", version="0.9.0"), True),
