@@ -74,7 +74,7 @@ def test_the_values_of_an_earlier_release_open_it_with_flags_that_its_image_know
 
 
 def test_the_notes_name_what_closes_the_metrics_that_reused_values_keep_open(helm):
-    reused = yaml.safe_load((released.sources(released.LATEST) / "manifests/chart/values.yaml").read_text())
+    reused = yaml.safe_load((released.sources(released.V0_10_0) / "manifests/chart/values.yaml").read_text())
     assert "set prometheus.plainMetrics=false and prometheus.secureMetricsPort=0" in notes(helm, reused)
     reused["prometheus"] |= {"plainMetrics": False, "secureMetricsPort": 0}
     assert "plainMetrics" not in notes(helm, reused)
