@@ -79,8 +79,8 @@ class Keyring:
         sizes = {len(key): key for key in (*reversed(own), keys[0])}
         self.sizes: Final = (keys[0], *(key for key in sizes.values() if key is not keys[0]))
         """The keys to try for a peer whose key is unknown: the primary one, and one of `incoming` per other length."""
-        self.foreign: Final = tuple(dict.fromkeys(key for key in incoming if key not in self.sizes))
-        """The rest of `incoming`, which is tried too if such a peer does not run vipring."""
+        self.foreign: Final = tuple(dict.fromkeys(key for key in incoming if isinstance(key, ForeignKey)))
+        """The further keys to try for such a peer, if it does not run vipring."""
         self._ciphers: Final = {key: AESGCM(key) for key in (*keys, *incoming)}
         self.keys: Final = tuple(self._ciphers)
         """All keys, starting with the primary one, which encrypts by default."""

@@ -3,7 +3,7 @@
 A vipring member holds several keys during a rotation of the secret, and beside older speakers. Another memberlist
 program, such as MetalLB, holds one key. So a packet is encrypted with the key that its receiver used last. If the
 receiver is unknown or has stopped answering pings, any program may run at its address, so one copy is sent for each
-key length. If it is known not to be vipring, a copy is added for each further key that may be its only one.
+key length. If it is known not to be vipring, a copy is added for each `ForeignKey`.
 """
 
 from typing import Final

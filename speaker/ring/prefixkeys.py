@@ -68,7 +68,8 @@ class PrefixKeys:
         for_replies = self._of([settled[0], *later] if self.state == "used" else later)
         # Secrets that differ only at their end have the same prefix keys.
         only_accepted = [key for key in self._of(settled) if key not in for_replies]
-        return Keyring([*settled, *only_accepted], incoming=[*later, *for_replies])
+        # A MetalLB that starts during a rotation may have only a later secret's hash.
+        return Keyring([*settled, *only_accepted], incoming=[*map(ForeignKey, later), *for_replies])
 
     def signing_keys(self, hashes: Keyring) -> tuple[bytes, ...]:
         """Return the keys for ARP and NDP frames, given the secrets' hashes. The first one signs by default.

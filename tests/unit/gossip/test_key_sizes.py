@@ -130,7 +130,7 @@ def test_foreign_keys_are_tried_in_packets_only_for_a_plain_member() -> None:
 
 def test_a_plain_member_may_have_started_with_the_later_secret() -> None:
     later = hashed_key(b"later")
-    keys = PeerKeys(Keyring([HASHED], incoming=[later]), most=8)
+    keys = PeerKeys(Keyring([HASHED], incoming=[ForeignKey(later)]), most=8)
     keys.guess_key(OTHER, ours=False)
     assert keys.take_keys_for(OTHER, ping=True) == (later, HASHED)
 
