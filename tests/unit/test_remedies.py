@@ -29,7 +29,7 @@ from tests.unit.controller import builders
 from tests.unit.controller.settling import settle
 from tests.unit.pages import DOCS, ROOT
 from tests.unit.speaker.builders import VIP, node, piece, service
-from tools.generate.remedies import TABLES
+from tools.generate.tables.remedies import TABLES
 from vipring.health.wording.remedies import OF_PROBLEMS
 
 EVERY = [remedy for table in Remedy.__subclasses__() for remedy in table]

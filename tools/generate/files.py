@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Final
 
 from cluster.config.resources import crds
-from tools.generate import chart, cli_page, remedies
+from tools.generate import chart, cli_page, tables
 
 ROOT: Final = Path(__file__).parents[2]
 
@@ -18,9 +18,13 @@ def generated(root: Path) -> dict[str, str]:
 
     values = read(chart.VALUES)
     definitions = crds.text()
+    pages = {
+        name: read(name)
+        for name in (f"docs/reference/{path.name}" for path in root.glob("docs/reference/*.md"))
+    }
     return {
         "docs/reference/cli.md": cli_page.text(),
-        remedies.PAGE: remedies.filled(read(remedies.PAGE)),
+        **{name: tables.filled(page) for name, page in pages.items() if tables.MARKED.search(page)},
         "manifests/crds.yaml": definitions,
         "manifests/chart/values.schema.json": chart.schema(values),
         # Helm lets templates read only files inside the chart, and not values.yaml.
