@@ -32,6 +32,7 @@ PUBLISHED: Final = {
     "speaker_rest": (7, "bench.speaker_rest --settle 30 --seconds 30"),
     "scale": (9, "bench.scale --parts stubs update --unavailable 10"),
     "fastlane": (2, "bench.fastlane"),
+    "detection": (4, "bench.detection"),
 }
 """The minutes on two cores, and the command of each part. The first three make the README's comparison."""
 CHECKS: Final = (

@@ -94,10 +94,10 @@ FAULTS: Final[dict[str, Fault]] = {
 }
 
 
-def declares_a_death(fault: Fault, seed: int) -> bool:
+def declares_a_death(fault: Fault, seed: int, setting: FastLaneConfig) -> bool:
     """Whether any member of an idle ring is declared dead after the fault."""
     rng = random.Random(seed)
-    config = SwimConfig(fast_lane=FastLaneConfig())
+    config = SwimConfig(fast_lane=setting)
     ring = Simulation(seed, config=config, network=Network(loss=0.0), wire=True, gateway=True)
     names = [f"n{number}" for number in range(MEMBERS[seed % len(MEMBERS)])]
     ring.form(names)
@@ -109,4 +109,4 @@ def declares_a_death(fault: Fault, seed: int) -> bool:
 
 if __name__ == "__main__":
     case, first, runs = sys.argv[1:]
-    print(sum(declares_a_death(FAULTS[case], int(first) + run) for run in range(int(runs))))
+    print(sum(declares_a_death(FAULTS[case], int(first) + run, FastLaneConfig()) for run in range(int(runs))))

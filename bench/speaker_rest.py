@@ -74,6 +74,8 @@ class Side(NamedTuple):
 
     relay: str
     release: str | None = None
+    flags: tuple[str, ...] = ()
+    """Further flags of the speakers."""
 
 
 class Row(msgspec.Struct, frozen=True):
@@ -170,10 +172,10 @@ def measure_side(
     turns: Turns,
 ) -> Processes:
     """Start one cluster, and measure its processes."""
-    relay, release = side
+    relay, release, further = side
     dual = family is Family.DUAL
     pools = POOLS if dual else POOLS[:1]
-    flags = ["--reset-connections"] if relay == "on" else []
+    flags = [*further, "--reset-connections"] if relay == "on" else further
     with Yard(
         nodes=NODES, services=services, dual=dual, pools=pools, relay=relay, flags=flags, release=release
     ) as yard:

@@ -33,6 +33,7 @@ from bench.website import FAILURES
 from chaos import install
 from chaos.errors import ChaosError
 from chaos.helm import build_image
+from chaos.website.objects import GAME
 from chaos.website.site import OWNER, Layout, install_vipring, running_website
 from vipring import __version__
 from vipring.daemon.exceptions import leaves
@@ -58,7 +59,7 @@ async def play(
     # One of the two reporters dies with the node, which is the harder case.
     layout = Layout(ordinary=True, reporters=(OWNER, "n2") if product is Product.REPORTER else ())
     try:
-        async with running_website(layout, archives, logs, list(steps.SERVICES.values())) as site:
+        async with running_website(layout, archives, logs, [*steps.SERVICES.values(), GAME]) as site:
             if product is Product.METALLB:
                 await metallb.install(site)
                 await steps.measure(site, run, anyio.lowlevel.checkpoint, only)

@@ -53,6 +53,10 @@ class Step(StrEnum):
     DEATH = "a power cut"
 
 
+PLANNED: Final = (Step.MOVE, Step.UPDATE)
+"""The steps in which nothing fails."""
+
+
 class Resets(msgspec.Struct, frozen=True):
     """When connections got their reset, in seconds from the power cut.
 
@@ -81,10 +85,14 @@ class Connections(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 class Effect(msgspec.Struct, frozen=True):
-    """What a step did. `requests` are by client, and `connections` by traffic policy."""
+    """What a step did. `requests` are by client, and `connections` by traffic policy.
+
+    Only the steps of PLANNED have UDP `sessions`.
+    """
 
     requests: dict[str, Outage]
     connections: dict[str, Connections]
+    sessions: Connections | None = None
 
 
 class Cost(msgspec.Struct, frozen=True):

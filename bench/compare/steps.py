@@ -17,6 +17,7 @@ from bench.compare.results import (
     DIRECT,
     KINDS,
     PATIENCE_S,
+    PLANNED,
     POLICIES,
     WEBSITE,
     WINDOW_S,
@@ -35,7 +36,7 @@ from chaos.scenarios.acts import pods
 from chaos.stage import until
 from chaos.website import clients, objects, steering
 from chaos.website.acts import CLEAN_S, GIVE_UP_S
-from chaos.website.objects import APP, APP_PORT, SITES
+from chaos.website.objects import APP, APP_PORT, GAME, SITES
 from chaos.website.site import OWNER, WITHIN_S, Site
 from cluster.annotations import EXCLUDE_LABEL
 
@@ -95,6 +96,7 @@ async def measure(
         objects.load_balancer(name, APP, APP_PORT, site.addresses[name], policy)
         for policy, name in SERVICES.items()
     )
+    await lab.apply(objects.game(site.other_owner(OWNER), site.addresses[GAME]))
     await pods.speakers_rolled(site.stage)
     await site.stage.external_ips(list(site.addresses), WITHIN_S)
     await at_rest()
@@ -124,6 +126,8 @@ class _Steps:
         self._run = run
         self._at_rest = at_rest
         self._ports = itertools.count(_FIRST_KEPT_PORT, _KEPT_PORTS)
+        self._used = [name for name in site.addresses if name != GAME]
+        """The Services that have clients all the time, so that the ARP cache has their addresses."""
         self._fault = 0.0
         self._ring_is_fresh = True
 
@@ -181,36 +185,38 @@ class _Steps:
     @contextlib.asynccontextmanager
     async def _measuring(self, step: Step) -> AsyncIterator[None]:
         """Begin at rest, with new connections through OWNER. End when requests succeed again."""
-        await steering.until_announced(self._site, by_owner=True)
+        await steering.until_announced(self._site, by_owner=True, services=self._used)
         await self._at_rest()
         await self._until_clean(f"before {step}")
         with contextlib.ExitStack() as stack:
-            kept = {policy: await self._open_connections(policy, stack) for policy in POLICIES}
+            kept = {policy: await self._open("connections", SERVICES[policy], stack) for policy in POLICIES}
+            sessions = await self._open("sessions", GAME, stack) if step in PLANNED else None
             print(f"  {step}", flush=True)
             self._fault = time.monotonic()
             yield
             await self._until_clean(f"after {step}")
             async with anyio.create_task_group() as tasks:
-                for client in kept.values():
+                for client in filter(None, (*kept.values(), sessions)):
                     tasks.start_soon(client.stop)
         seen = self._requests.requests()
         cut = self._fault if step is Step.DEATH else None
         self._run.effects[step] = Effect(
             {name: clients.outage(seen, name, self._fault) for name in self._requests.names},
             {policy: fates(client.record().connections, cut) for policy, client in kept.items()},
+            sessions and fates(sessions.record().connections),
         )
 
-    async def _open_connections(self, policy: str, stack: contextlib.ExitStack) -> running.Traffic:
+    async def _open(self, mode: str, service: str, stack: contextlib.ExitStack) -> running.Traffic:
         lab = self._site.lab
         first = next(self._ports)
         client = await running.start_traffic(
             lab.client_exec,
-            lab.run_dir / f"connections-{first}.jsonl",
-            "connections",
-            self._site.addresses[SERVICES[policy]],
+            lab.run_dir / f"{mode}-{first}.jsonl",
+            mode,
+            self._site.addresses[service],
             80,
             range(first, first + _KEPT_PORTS),
-            http=True,
+            http=service != GAME,
             hang_s=PATIENCE_S,
         )
         stack.callback(client.kill)
@@ -218,7 +224,7 @@ class _Steps:
         async def opened() -> bool:
             return client.record().ready
 
-        await until("the connections do not open", opened, WITHIN_S)
+        await until(f"the {mode} do not open", opened, WITHIN_S)
         return client
 
     async def _until_clean(self, when: str) -> None:

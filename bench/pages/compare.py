@@ -3,6 +3,7 @@
 import itertools
 import statistics
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 from operator import attrgetter
 from typing import Any, Final
 
@@ -15,10 +16,12 @@ from bench.compare.results import (
     COMPONENTS,
     DIRECT,
     KINDS,
+    PLANNED,
     POLICIES,
     PUBLISHED,
     WEBSITE,
     Comparison,
+    Effect,
     Product,
     Step,
 )
@@ -55,6 +58,10 @@ def _outage(found: Comparison, product: Product, client: str) -> str:
     return _median((one.requests[client].seconds for one in found.effects(product, Step.DEATH)), _seconds)
 
 
+def _interrupted_sessions(effects: Iterable[Effect]) -> list[int]:
+    return [one.sessions.broken for one in effects if one.sessions]
+
+
 def _visitors(runs: Sequence[visits.Run], product: Product) -> str:
     """The errors and the longest wait of a power cut, with Traefik's defaults and the default traffic policy."""
     if not (cuts := visits.visits(runs, product)):
@@ -72,10 +79,11 @@ def headline(found: Comparison, visited: Sequence[visits.Run], cost: Mapping[str
         cluster, local = (_outage(found, product, DIRECT[policy]) for policy in POLICIES)
         return cluster if cluster == local else f"{cluster} (policy Local: {local})"
 
-    def broken(product: Product) -> str:
-        return _median(
-            (one.connections[CLUSTER].broken for one in found.effects(product, Step.MOVE)), "{:g}".format
-        )
+    def broken(step: Step, product: Product) -> str:
+        effects = found.effects(product, step)
+        tcp = _median((one.connections[CLUSTER].broken for one in effects), "{:g} TCP".format)
+        udp = _median(_interrupted_sessions(effects), "{:g} UDP".format)
+        return f"{tcp}, {udp}" if effects else UNKNOWN
 
     def idle(figure: str, form: Callable[[float], str]) -> Callable[[Product], str]:
         return lambda product: _median(found.totals(product, figure), form)
@@ -85,7 +93,8 @@ def headline(found: Comparison, visited: Sequence[visits.Run], cost: Mapping[str
         "Power cut: errors and longest wait of [a website's visitors](docs/figures/visitors.md)": lambda product: (
             _visitors(visited, product)
         ),
-        "Planned move: broken connections of 100": broken,
+        "Rolling update of the speakers: broken connections, of 100 each": partial(broken, Step.UPDATE),
+        "Planned move of an address: the same": partial(broken, Step.MOVE),
         "A new Service is announced after": lambda product: _median(
             found.new_services_s(product), "{:.2f} s".format
         ),
@@ -134,7 +143,7 @@ def _step(found: Comparison, product: Product, step: Step) -> dict[str, str]:
     """One product's cells, by the names of their rows."""
     effects = found.effects(product, step)
     cells = {"Runs": str(len(effects))}
-    if step in {Step.MOVE, Step.UPDATE}:
+    if step in PLANNED:
         cells["Failed requests"] = typical(
             (sum(each.failed for each in one.requests.values()) for one in effects), "g"
         )
@@ -146,6 +155,8 @@ def _step(found: Comparison, product: Product, step: Step) -> dict[str, str]:
     cells["Broken connections of 200"] = typical(
         (sum(each.broken for each in one.connections.values()) for one in effects), "g"
     )
+    if step in PLANNED:
+        cells["Interrupted UDP sessions of 100"] = typical(_interrupted_sessions(effects), "g")
     for kind, policy in itertools.product(KINDS, POLICIES) if step is Step.DEATH else ():
         resets = found.resets(product, policy, kind)
         which = f"{kind}, {policy.capitalize()}"

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 import msgspec
 
-from bench import fastlane
+from bench import detection, fastlane
 from bench.facts import ROOT
 from bench.pages import marks
 from bench.pages.marks import UNKNOWN, table, typical
@@ -40,7 +40,7 @@ def outages(found: Mapping[str, Any]) -> list[str]:
     ]
 
 
-def detection(found: Mapping[str, Any]) -> list[str]:
+def detection_times(found: Mapping[str, Any]) -> list[str]:
     """A row for each size of ring, and a column for each detector."""
     measured = msgspec.convert(found, fastlane.Facts).rows
     rows: dict[int, list[str]] = {}
@@ -58,7 +58,23 @@ def detection(found: Mapping[str, Any]) -> list[str]:
     ]
 
 
+def detection_costs(found: Mapping[str, Any]) -> list[str]:
+    """A row for each setting of the failure detection."""
+    rows = [
+        [
+            " ".join(f"`{flag}`" for flag in row.flags) or "The default",
+            typical((100 * core for core in row.cores), ".1f"),
+            f"{row.cut_s:.2f}",
+            f"{row.stall_s:.2f}",
+        ]
+        for row in msgspec.convert(found, detection.Facts).rows
+    ]
+    head = ["Setting", "An idle speaker's CPU, % of a core", "Tolerated cut, s", "Tolerated stall, s"]
+    return [*table(head, rows), *marks.origin_of("detection", found)]
+
+
 TABLES: Final = {
     "outages": lambda: outages(marks.recorded("outages")),
-    "fastlane": lambda: detection(marks.recorded("fastlane")),
+    "fastlane": lambda: detection_times(marks.recorded("fastlane")),
+    "detection": lambda: detection_costs(marks.recorded("detection")),
 }

@@ -13,6 +13,8 @@ It runs as a script in the client's network namespace, with the standard library
   not recorded.
 * `reconnections` keeps 36 busy connections open. After a reset, each reconnects from its old port, as an NFS client
   does. It records those that have reconnected or hang, as connections. It needs NET_ADMIN.
+* `sessions` keeps 100 UDP sessions, each with four datagrams a second. It records them as connections. A lost datagram
+  is repeated, and a session ends with the error `moved` once it reaches another Pod, or its Pod from another source.
 * `flows` starts 20 UDP flows a second, each with 100 datagrams in a second.
 * `download` and `upload` move data on one connection. After SIGTERM they move 1 GB more.
 
@@ -52,6 +54,8 @@ HANG_S: Final = 10.0
 """An open connection hangs if it gets neither an answer nor a reset for this long. `--hang-s` changes that."""
 TIMEOUT: Final = "timeout"
 """The error that is recorded for a request or connection that hangs."""
+MOVED: Final = "moved"
+"""The error of a UDP session that its server would no longer recognise."""
 FLOWS_PER_S: Final = 20
 DATAGRAMS: Final = 100
 TRANSFER_BYTES: Final = 10**9
@@ -367,8 +371,47 @@ class ReconnectingClient(Client):
             self.record("connection", port, busy, pod, peer, longest, error, time.monotonic())
 
 
+class SessionClient(Client):
+    """UDP sessions, as of a game. The server knows a session by its source."""
+
+    async def sessions(self) -> None:
+        """Busy sessions that each keep their source port."""
+        await self.connections(all_busy=True)
+
+    @override
+    async def _hold_connection(self, opened: asyncio.Event, *, busy: bool) -> None:
+        longest = 0.0
+        error = ""
+        with self._socket(socket.SOCK_DGRAM) as sock:
+            sock.connect(self._target)
+            first = await self._ask_until_answered(sock)
+            opened.set()
+            try:
+                while not error and not self._stopped.is_set():
+                    await asyncio.sleep(_BUSY_INTERVAL_S)
+                    asked = time.monotonic()
+                    if await self._ask_until_answered(sock) != first:
+                        error = MOVED
+                    longest = max(longest, time.monotonic() - asked)
+            except TimeoutError:
+                error = TIMEOUT
+            self.record("connection", sock.getsockname()[1], busy, *first, longest, error, time.monotonic())
+
+    async def _ask_until_answered(self, sock: socket.socket) -> list[str]:
+        async with asyncio.timeout(self._hang_s):
+            while True:
+                with contextlib.suppress(OSError):
+                    async with asyncio.timeout(_BUSY_INTERVAL_S):
+                        return await self._exchange(sock)
+                await asyncio.sleep(_BUSY_INTERVAL_S)
+
+
 async def _run(args: argparse.Namespace, out: TextIO) -> None:
-    kinds: dict[str, type[Client]] = {"downloads": DownloadClient, "reconnections": ReconnectingClient}
+    kinds: dict[str, type[Client]] = {
+        "downloads": DownloadClient,
+        "reconnections": ReconnectingClient,
+        "sessions": SessionClient,
+    }
     kind = HttpClient if args.http else kinds.get(args.mode, Client)
     client = kind((args.address, args.port), range(*args.ports), out, hang_s=args.hang_s)
     await getattr(client, args.mode)()
@@ -387,6 +430,7 @@ def main() -> None:
             "arrivals",
             "reconnections",
             "downloads",
+            "sessions",
             "flows",
             "download",
             "upload",

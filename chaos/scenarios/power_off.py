@@ -127,6 +127,22 @@ SCENARIOS = (
     ),
     replace(
         OFF,
+        name="power-off-20ms",
+        summary="power-off with --fast-lane-pace=20ms on all speakers",
+        speaker_flags=("--fast-lane-pace=20ms",),
+        promise=WITHIN_A_SECOND,
+        typical={"outage_s": 0.3},
+    ),
+    replace(
+        OFF,
+        name="power-off-quick",
+        summary="power-off with --failure-detection=quick on all speakers",
+        speaker_flags=("--failure-detection=quick",),
+        promise=WITHIN_A_SECOND,
+        typical={"outage_s": 0.3},
+    ),
+    replace(
+        OFF,
         name="power-off-200",
         summary="the owner of 200 addresses loses power",
         fault=_cut_and_ask_for_all,

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, Final
 
-from chaos.instruments import tiers
+from chaos.instruments import backend, tiers
 from chaos.instruments.webclient import HOST
 from chaos.lab.apiserver.tls import make_certificate
 from chaos.lab.kubelet.config import BUSYBOX_IMAGE
@@ -36,6 +36,8 @@ SITES: Final = tuple(f"site-{number}" for number in range(1, 10))
 FRONT: Final = "front"
 BACK: Final = "back"
 """The Deployments, Services and Ingresses of chaos/instruments/tiers.py."""
+GAME: Final = "game"
+"""One Pod of chaos/instruments/backend.py, and its LoadBalancer for UDP. Only bench/compare installs them."""
 PYTHON: Final = "/usr/bin/python3"
 """It has Debian's python3-grpcio."""
 APP_PORT: Final = 8080
@@ -153,6 +155,21 @@ def sites(replicas: int) -> list[Object]:
             "v1", "ConfigMap", "tiers", data={"tiers.py": Path(tiers.__file__).read_text(encoding="utf-8")}
         ),
         *(_workload(name, _with_files(pod, "tiers"), replicas) for name, pod in pods.items()),
+    ]
+
+
+def game(node: str, address: str) -> list[Object]:
+    """GAME with its Pod on a node. Its Service has the default traffic policy."""
+    pod = _with_files(_server([PYTHON, "/conf/backend.py"], {}), GAME)
+    pod["containers"][0]["readinessProbe"] = {"tcpSocket": {"port": backend.LINE_PORT}, "periodSeconds": 2}
+    pod["securityContext"]["sysctls"] = [{"name": "net.ipv4.ip_unprivileged_port_start", "value": "0"}]
+    balancer = load_balancer(GAME, GAME, backend.LINE_PORT, address, CLUSTER)
+    balancer["spec"]["ports"][0] |= {"name": GAME, "protocol": "UDP"}
+    program = Path(backend.__file__).read_text(encoding="utf-8")
+    return [
+        named("v1", "ConfigMap", GAME, data={"backend.py": program}),
+        _workload(GAME, {**pod, "nodeName": node}, 1),
+        balancer,
     ]
 
 

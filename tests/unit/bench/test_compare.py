@@ -36,7 +36,11 @@ from vipring import __version__
 
 def run(product, seconds=0.5, broken=0):
     outage = Outage(seconds, 2000, {"timeout": round(10 * seconds)})
-    effect = Effect(dict.fromkeys(CLIENTS, outage), dict.fromkeys(POLICIES, Connections(100, broken, 0)))
+    effect = Effect(
+        dict.fromkeys(CLIENTS, outage),
+        dict.fromkeys(POLICIES, Connections(100, broken, 0)),
+        Connections(100, broken // 2, 0),
+    )
     return Run(
         product=product,
         commit="0123456789ab",
@@ -190,7 +194,7 @@ def test_the_readme_has_the_reporters_medians_and_the_page_also_the_worst_run():
     found.runs.append(run(Product.VIPRING, 1.0))
     lines = headline(found)
     assert cells(lines, "Power cut: new") == [["52 s", "0.5 s"]]
-    assert cells(lines, "Planned move") == [["100", "0"]]
+    assert cells(lines, "Planned move") == cells(lines, "Rolling") == [["100 TCP, 50 UDP", "0 TCP, 0 UDP"]]
     assert cells(lines, "Idle") == [["80 MB"] * 2, ["3.2 %"] * 2]
 
 
