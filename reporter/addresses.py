@@ -1,6 +1,9 @@
 """Selects the addresses of dead nodes' Pods to publish, so that speakers can reset connections to them. Pure.
 
 The result does not depend on the order in which objects arrived, so both reporter replicas compute the same data.
+
+Limit: a new Pod can be refused for up to 3 s, if it takes a marked Pod's address just after the resets, and
+before the reporter withdraws that address.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence

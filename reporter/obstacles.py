@@ -1,6 +1,9 @@
 """Self-checks that find out why the reporter could not act if a node died now. Pure.
 
 A failed self-check is an `Obstacle`. The same list is used for /status, the metrics and the log.
+
+Limit: if a node's Pods have only UDP ports, a firewall that rejects their probes with TCP resets goes
+unnoticed, and hides that node's death.
 """
 
 from collections.abc import Collection, Iterator, Mapping

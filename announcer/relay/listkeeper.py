@@ -2,6 +2,10 @@
 
 A client list is an nftables set that records other nodes' TCP connections, so that they can be reset if their node
 dies.
+
+Limit: the refresh takes a client for a Pod of this node, and skips it, if the client is in the subnet of an
+interface that has no relay group. Such a client gets no reset after its first 25 idle minutes. That happens
+only if policy routing sends its replies elsewhere.
 """
 
 import math

@@ -1,6 +1,9 @@
 """The TTL of the speakers' and the reporters' TCP probes.
 
 announcer/relay/ruleset/synrules.py recognises them by it, and lets them pass.
+
+Limit: a SYN with a TTL above 246 looks like one of these probes. A proxy that sends such SYNs to a marked
+Pod is not refused, and waits for its own timeout.
 """
 
 import _socket as socket

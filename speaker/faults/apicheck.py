@@ -1,4 +1,8 @@
-"""Asks this node's own API server whether it is ready, for the API servers' address (docs/reference/api-address.md)."""
+"""Asks this node's own API server whether it is ready, for the API servers' address (docs/reference/api-address.md).
+
+Limit: a restarted speaker can hold the address for about 2 s although its server is not ready or unchecked.
+It needs that long to rule out a fault of all servers.
+"""
 
 import ssl
 from collections.abc import Callable

@@ -1,6 +1,10 @@
 """Decides whether the client lists, the nftables sets that record other nodes' connections, must stay small. Pure.
 
 Some versions of kube-proxy in nftables mode read all set elements at each sync, so large sets slow them down.
+
+Limit: while the budget applies, a client list can fill up with connections that are over. One that has
+ended keeps its place for up to a second. An abandoned handshake keeps it for 25 minutes, if the node sees
+more than about five of those a second.
 """
 
 import re

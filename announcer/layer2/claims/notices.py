@@ -1,6 +1,11 @@
 """Tells the other members who had an address first, so that they decide alike when they are elected. Sans-IO.
 
 Notices are sent only during an address conflict. docs/internals/claims-wire.md has their format.
+
+Limit: without the controller's record, a newly elected node that has got no notice takes another host's
+address. Notices are lost on networks that clear ARP padding, and behind switches that answer ARP from a
+cache. They also come too late if the elected node changes in the first second of the wait, or before a new
+speaker has heard of all addresses.
 """
 
 from math import inf

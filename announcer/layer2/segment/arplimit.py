@@ -2,6 +2,10 @@
 
 This module counts every frame, but never drops a probe, because a dropped probe would look like an unanswered one.
 Instead, callers wait for `free_at` before they probe. A "claim" is the series of probes before an address's takeover.
+
+Limit: where the network clears ARP padding, both nodes of a handover may answer for 0.1 s. A speaker that
+has just started there may also take an owned address, if the limit has delayed the hello by which it would
+recognise the owner.
 """
 
 from bisect import insort

@@ -2,6 +2,9 @@
 
 A node keeps its share while its speaker restarts, because its kernel keeps forwarding, and changing the shares would
 move UDP flows to other Pods. A dead node loses its share through failed probes, not through the ring.
+
+Limit: a speaker's restart moves UDP flows away from a cordoned node, and from no other. Its exit may be the
+start of a reboot, so the node has no share until the speaker is back.
 """
 
 from gossip.member import MemberView
