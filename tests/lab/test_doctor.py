@@ -41,7 +41,8 @@ from tests.lab.support.prometheus_api import alerts, query, start_prometheus, un
 from tests.monitoring.files import RULES
 from vipring.cli import app
 from vipring.doctor.run import Wanted, examine
-from vipring.health.catalog import CATALOG, Subject
+from vipring.health.catalog import CATALOG
+from vipring.health.catalog.kinds import Subject
 from vipring.health.findings import findings
 from vipring.kube.client import Where
 from vipring.kube.objects import LAST_APPLIED

@@ -2,7 +2,8 @@
 
 from collections.abc import Collection, Iterable
 
-from vipring.health.catalog import CATALOG, Finding, Subject
+from vipring.health.catalog import CATALOG, Finding
+from vipring.health.catalog.kinds import Subject
 from vipring.health.findings import findings
 from vipring.health.snapshot import Snapshot
 

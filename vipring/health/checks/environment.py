@@ -5,7 +5,8 @@ from typing import Final
 
 from cluster.classes import is_served
 from cluster.text import few
-from vipring.health.catalog import Finding, Severity, finding
+from vipring.health.catalog import Finding, finding
+from vipring.health.catalog.kinds import Severity
 from vipring.health.checks.speakers import without_relay
 from vipring.health.checks.strictarp import check_strict_arp, needs_kube_proxy
 from vipring.health.inspection import Balancer, Inspection

@@ -5,7 +5,8 @@ from typing import Final, NamedTuple
 
 from speaker.ring.memberfaults import FaultKind
 from speaker.status import FaultStatus
-from vipring.health.catalog import Finding, Severity
+from vipring.health.catalog import Finding
+from vipring.health.catalog.kinds import Severity
 from vipring.health.snapshot import Snapshot
 from vipring.health.wording.words import of_nodes
 

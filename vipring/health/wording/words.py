@@ -4,7 +4,8 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from cluster.text import few
-from vipring.health.catalog import Finding, Severity, finding
+from vipring.health.catalog import Finding, finding
+from vipring.health.catalog.kinds import Severity
 
 WAIT: Final = "wait with `vipring status --wait`"
 """The remedy text for transient states."""
