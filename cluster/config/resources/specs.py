@@ -1,5 +1,7 @@
 """`spec` of each resource, with MetalLB's names and defaults. manifests/crds.yaml is made of these Structs."""
 
+# In the tables of docs/reference/resources-fields.md, a field's docstring follows its description.
+
 from typing import Annotated, Final
 
 from msgspec import Meta
@@ -62,6 +64,7 @@ class ServiceAllocation(Part, frozen=True):
     priority: Annotated[
         int, Meta(ge=-(2**31), le=2**31 - 1), described("Lower ones go first, and 0 last.")
     ] = 0
+    """That is the order in which pools are allocated, and in which they are announced in a failover."""
     namespaces: Annotated[Names, described("Namespaces whose Services may use the pool.")] = ()
     namespace_selectors: Annotated[Selectors, described("More such namespaces, by their labels.")] = ()
     service_selectors: Annotated[
@@ -75,9 +78,13 @@ class PoolSpec(Part, frozen=True):
     addresses: Annotated[
         tuple[_Entry, ...], Meta(min_length=1, max_length=2048), described("CIDRs and ranges.")
     ]
+    """They are IPv4 or IPv6, written as `192.0.2.0/28` or `192.0.2.40-192.0.2.50`. A CIDR's
+    [host bits](trouble.md#poolhostbits) have no effect.
+    """
     auto_assign: Annotated[
         bool, schema(default=True), described("False: only for Services that ask for it.")
     ] = True
+    """They can request the pool, or one of its addresses."""
     avoid_buggy_ips: Annotated[bool, schema(default=False), described("Leave out x.x.x.0 and x.x.x.255.")] = (
         False
     )
@@ -93,19 +100,25 @@ class AdvertisementSpec(Part, frozen=True):
     ip_address_pool_selectors: Annotated[Selectors, described("More pools, by their labels.")] = ()
     node_selectors: Annotated[Selectors, described("Only nodes with such labels announce.")] = ()
     service_selectors: Annotated[Selectors, described("Only Services with such labels are announced.")] = ()
+    """A shared address is announced only if the selectors match all of its Services, or if advertisements that differ
+    in nothing else do so together.
+    """
 
 
 class PreferredNodes(Part, frozen=True):
     """Nodes that own addresses before others. A node has the sum of the weights that select it."""
 
     weight: Annotated[int, Meta(ge=1, le=100)]
+    """The node with the highest total weight ranks first."""
     preference: LabelSelector
+    """The selector of the nodes that get this weight."""
 
 
 class L2Spec(AdvertisementSpec, frozen=True):
     """One node answers for each address of these pools, by ARP or NDP."""
 
     interfaces: Annotated[tuple[str, ...], described("Answer on these interfaces alone; exact names.")] = ()
+    """By default, the owner answers on all [interfaces](layer2.md#interfaces)."""
     preferred_node_selectors: Annotated[tuple[PreferredNodes, ...], Meta(max_length=1024)] = ()
 
 
@@ -128,16 +141,20 @@ class BgpSpec(AdvertisementSpec, frozen=True):
     local_pref: Annotated[
         int, Meta(ge=0, le=2**32 - 1), described("LOCAL_PREF, for routers of the same AS.")
     ] = 0
+    """With 0, the speakers' `--default-local-pref` applies, which is normally 0. MetalLB's FRR modes send 100."""
     communities: Annotated[
         tuple[_CommunityOrAlias, ...],
         Meta(max_length=128),
         UNIQUE,
         described("Communities of the routes, or their aliases."),
     ] = ()
+    """They can be standard (`64512:100`) or large (`large:64512:1:2`)."""
     peers: Annotated[Names, described("Only these BGPPeers get the routes.")] = ()
+    """By default, all do."""
     as_path_prepend: (
         Annotated[int, Meta(ge=1, le=10), described("Extra copies of the nodes' AS in the AS path.")] | None
     ) = None
+    """See [AS path prepending](bgp.md#as-path-prepending)."""
 
 
 BGP_RULES: Final = rules(
@@ -153,6 +170,7 @@ class SecretReference(Part, frozen=True):
     """A Secret of type kubernetes.io/basic-auth, with the key password."""
 
     name: str = ""
+    """The Secret holds the password in place of the field `password`."""
     namespace: Annotated[
         str, described("As with MetalLB, the Secret is read beside the BGPPeer whatever this says.")
     ] = ""
@@ -181,44 +199,61 @@ class PeerSpec(Part, frozen=True):
     dynamic_asn: Annotated[
         str, schema(enum=["internal", "external"]), described("In place of peerASN: myASN, or any other.")
     ] = ""
+    """See [AS numbers](bgp.md#as-numbers)."""
     local_asn: (
         Annotated[int, Meta(ge=1, le=2**32 - 1), described("Shown to this router in place of myASN.")] | None
     ) = None
     peer_address: Annotated[str, Meta(max_length=64), _PEER_ADDRESS, described("The router's address.")] = ""
+    """It can be [link-local](bgp.md#link-local-addresses)."""
     interface: Annotated[
         str,
         Meta(max_length=15),
         _ONE_LINE,
         described("The link to the router: in place of peerAddress, or beside a link-local one."),
     ] = ""
+    """See [unnumbered peering](bgp.md#unnumbered-peering)."""
     source_address: Annotated[IpAddress, described("The node's end of the session.")] = ""
+    """The default is the address that leads to the router."""
     peer_port: Annotated[int, Meta(ge=0, le=16384), schema(default=179), described("The router's port.")] = (
         179
     )
     hold_time: Annotated[Duration, _HOLD, described("Left out: three times keepaliveTime, or 90s.")] = ""
+    """Write the BGP hold time as a duration, such as `9s`."""
     keepalive_time: Annotated[
         Duration, _KEEPALIVE, described("Left out: up to a third of the hold time.")
     ] = ""
+    """That is also the upper limit of the interval between keepalives. For a hold time below 30 s, both are a quarter
+    of it.
+    """
     connect_time: Annotated[
         Duration, _CONNECT, described("The longest pause between attempts to connect.")
     ] = ""
+    """The default is `15s`."""
     router_id: Annotated[str, Meta(max_length=64), _ROUTER_ID, described("The nodes' BGP identifier.")] = ""
+    """The default is the node's IPv4 address towards the router."""
     node_selectors: Annotated[Selectors, described("Only nodes with such labels open a session.")] = ()
     password: Annotated[
         str, Meta(max_length=MAX_KEY_BYTES + len("\r\n")), described("The key of TCP MD5.")
     ] = ""
+    """It has at most 80 bytes. [Line breaks](../internals/bgp.md#passwords) at its ends are removed."""
     password_secret: Annotated[SecretReference, ATOMIC] | None = None
     bfd_profile: Annotated[str, described("Run BFD with this BFDProfile.")] = ""
+    """See [BFD](bgp.md#bfd)."""
     enable_graceful_restart: Annotated[
         bool, IMMUTABLE, described("Unless false, the router keeps the routes of a speaker that restarts.")
     ] = True
+    """MetalLB's default is `false`. An explicit `true` also keeps them at [the shutdown](bgp.md#restarts-and-reboots)
+    of a node that is not cordoned.
+    """
     ebgp_multi_hop: Annotated[bool, described("The router is more than one hop away.")] = False
     vrf: Annotated[
         str, Meta(max_length=15), _ONE_LINE, described("Open the session in this VRF of the node.")
     ] = ""
+    """See [VRF](bgp.md#vrf)."""
     disable_mp: Annotated[
         bool, schema(default=False), described("Deprecated: dualStackAddressFamily decides.")
     ] = False
+    """It is ignored, as in MetalLB."""
     dual_stack_address_family: Annotated[
         bool, schema(default=False), described("Send routes of both IP families, not only of the session's.")
     ] = False
@@ -263,13 +298,16 @@ class BfdSpec(Part, frozen=True):
         Meta(ge=1, le=254),
         described("With ebgpMultiHop: the lowest TTL that is accepted; any if left out."),
     ] = 1
+    """Single-hop packets always need 255."""
 
 
 class Alias(Part, frozen=True):
     """A name for a community."""
 
     name: str = ""
+    """The alias that BGPAdvertisements use."""
     value: Annotated[str, Meta(max_length=64), rules((IS_COMMUNITY, COMMUNITY))] = ""
+    """The community that it stands for, which is required."""
 
 
 class CommunitySpec(Part, frozen=True):

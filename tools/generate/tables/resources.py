@@ -1,0 +1,77 @@
+"""The fields of a resource in docs/reference/resources-fields.md. The argument is a class of `specs.py`.
+
+A row has the description that `kubectl explain` shows, followed by the field's docstring, if it has one.
+Inherited fields are left to the table of their own class.
+"""
+
+from collections.abc import Iterator
+from typing import Any, cast
+
+import msgspec
+from msgspec import inspect
+
+from cluster.config.resources import specs
+from tools.generate import docstrings
+from tools.generate.chart import SourceError
+from tools.generate.tables import table
+
+
+def text(name: str) -> str:
+    """Return the table of one class. Raises SourceError if a field has neither a description nor a docstring."""
+    return table(("Field", "Default", "Allowed", "Meaning"), _rows(getattr(specs, name), ""))
+
+
+def _rows(owner: type, prefix: str) -> Iterator[tuple[str, str, str, str]]:
+    written = docstrings.of_attributes(owner)
+    info = cast("inspect.StructType", inspect.type_info(owner))
+    for field in info.fields:
+        if field.name not in owner.__annotations__:
+            continue
+        kind, keywords = _unwrapped(field.type)
+        is_list = isinstance(kind, inspect.VarTupleType)
+        inner = _own_class(kind)
+        description = keywords.get("description") or (inner and inner.__doc__)
+        meaning = " ".join(filter(None, (description, written.get(field.name))))
+        if not meaning:
+            raise SourceError(f"{specs.__name__}.{owner.__name__}: describe {field.name}")
+        path = prefix + field.encode_name
+        yield f"`{path}`", _default(field), _allowed(kind, keywords), meaning
+        if inner:
+            yield from _rows(inner, f"{path}[]." if is_list else f"{path}.")
+
+
+def _unwrapped(kind: inspect.Type) -> tuple[inspect.Type, dict[str, Any]]:
+    """Return a type without its None and its metadata, and the metadata's OpenAPI keywords."""
+    match kind:
+        case inspect.Metadata():
+            inner, keywords = _unwrapped(kind.type)
+            return inner, keywords | (kind.extra_json_schema or {})
+        case inspect.UnionType():
+            return _unwrapped(next(each for each in kind.types if not isinstance(each, inspect.NoneType)))
+        case _:
+            return kind, {}
+
+
+def _own_class(kind: inspect.Type) -> type | None:
+    """Return the class of `specs.py` that a field or its entries have. The page explains selectors once, in words."""
+    if isinstance(kind, inspect.VarTupleType):
+        kind, _ = _unwrapped(kind.item_type)
+    if isinstance(kind, inspect.StructType) and kind.cls.__module__ == specs.__name__:
+        return kind.cls
+    return None
+
+
+def _default(field: inspect.Field) -> str:
+    if field.required:
+        return "required"
+    return f"`{msgspec.json.encode(field.default).decode()}`" if isinstance(field.default, int) else ""
+
+
+def _allowed(kind: inspect.Type, keywords: dict[str, Any]) -> str:
+    match kind:
+        case inspect.IntType(ge=int(least), le=int(most)):
+            return f"{least:,} to {most:,}"
+        case inspect.VarTupleType(max_length=int(most)):
+            return f"up to {most:,} entries"
+        case _:
+            return " or ".join(f"`{value}`" for value in keywords.get("enum", ()))
