@@ -18,10 +18,15 @@ class EditCode(StrEnum):
     """Why the pools no longer let a Service have its address. The values appear in /status and `timeline --json`."""
 
     POOL_DELETED = "poolDeleted"
+    """The pool was deleted, and no other has the address."""
     POOL_INVALID = "poolInvalid"
+    """The pool that should have the address is invalid. The Service keeps the address meanwhile."""
     ADDRESS_REMOVED = "addressRemoved"
+    """The pool no longer gives out the address."""
     OTHER_POOL_REQUESTED = "otherPoolRequested"
+    """The Service names a pool other than that of its address, as after a rename."""
     SERVICE_EXCLUDED = "serviceExcluded"
+    """The pool's `serviceAllocation` no longer selects the Service."""
 
 
 class Edit(NamedTuple):

@@ -11,15 +11,22 @@ from vipring.health.wording.words import counted
 
 
 class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
-    """The output of `doctor --json`, with fields as in `status --json`. `connections` is null without --connect."""
+    """The output of `doctor --json`. The fields' docstrings are a table of docs/reference/status.md."""
 
     verdict: Verdict
+    """As in `status`."""
     summary: str
+    """As in `status`."""
     taken: str
+    """As in `status`."""
     source: str
+    """As in `status`."""
     namespace: str
+    """As in `status`."""
     findings: tuple[Finding, ...]
+    """As in `status`, with those of the slower checks."""
     connections: tuple[Connection, ...] | None
+    """The [test connections](#connections), or null without `--connect`."""
 
 
 def diagnosis(snapshot: Snapshot) -> Diagnosis:

@@ -34,57 +34,72 @@ _ENDINGS: Final = {
 
 
 class DrillDocument(msgspec.Struct, frozen=True):
-    """The output of `vipring drill --json`. Times are in milliseconds, and null if unknown.
+    """The output of `vipring drill --json`. The fields' docstrings are a table of docs/reference/drill.md.
 
-    `node` is the node that failed, or whose speaker did. `owner` is the same if it owned the layer 2 address, else
-    null. `node_back` is whether it is up again, or null unless the drill has cut its power.
-
-    `gap_ms` is the longest time without a reply at this machine, with a resolution of `interval_ms`. `heir` is the
-    node that took the address over. The phases count from the exit of the owner's speaker, or from the last reply if
-    no log shows the exit. `noticed_ms` and `announced_ms` are when the successor detected the failure and announced
-    the address, by its own clock. `served_ms` is when this machine got replies again, or null if it saw no gap.
-
-    `asked_anew` means that this machine had to resolve the address by ARP or NDP, as new clients do. `problem` is why
-    the drill failed. `connections_survived` and `connections_broken` count the long-lived TCP connections.
-
-    `failing_ms` is the total length of the `failing_periods`, in which some requests failed. In those periods, `lost`
-    of `failing_requests` failed, and `failures` counts them by reason. `recovered` is false if requests still failed
-    at the end.
-
-    A patient client is one that waits beyond the request timeout (TCP only). Its slowest request took `slowest_ms`,
-    and `slowest_outcome` is `answer`, `unfollowed` or the reason of a failure. It saw `patient_lost` requests fail, by
-    reason in `patient_failures`. These figures lack the outcomes of the `unfollowed` requests, which the drill
-    abandoned.
+    Times are in milliseconds, and null if unknown. The phases count from the exit of the owner's speaker, or from the
+    last reply if no log shows the exit. A patient client is one that waits beyond the request timeout (TCP only).
     """
 
     service: str
+    """The Service that the drill measured."""
     address: str
+    """The address to which it sent the requests."""
     owner: str | None
+    """The same as `node` if that node owned the layer 2 address, and otherwise null."""
     heir: str | None
+    """The node that took the address over."""
     gap_ms: float | None
+    """The line `longest time without an answer`."""
     interval_ms: float
+    """The time between two requests, which is the resolution of `gap_ms`."""
     lost: int
+    """How many of the `failing_requests` failed."""
     asked_anew: bool
+    """Whether this machine had to resolve the address by ARP or NDP, as new clients do."""
     noticed_ms: float | None
+    """The phase until the successor detected the failure, by its own clock."""
     announced_ms: float | None
+    """The phase until the successor announced the address, by its own clock."""
     served_ms: float | None = None
+    """The phase until this machine got replies again, or null if it saw no gap."""
     problem: str | None = None
+    """Why the drill failed, or null."""
     notes: tuple[str, ...] = ()
+    """Remarks on the result, as sentences."""
     connections_survived: int = 0
+    """How many of the idle TCP connections stayed open."""
     connections_broken: int = 0
+    """How many of them broke."""
     url: str | None = None
+    """The page that the drill requested, or null without `--url`."""
     failing_ms: float = 0.0
+    """The line `requests failed for`. If the failures stop for 5 s and 300 requests and then resume, it leaves that
+    pause out.
+    """
     failing_periods: int = 0
+    """The number of parts into which such pauses divide `failing_ms`."""
     failing_requests: int = 0
+    """The number of requests that were sent during `failing_ms`."""
     failures: dict[str, int] = {}
+    """The `lost` requests by reason, such as `timeout` or `HTTP 502`."""
     recovered: bool = True
+    """False if requests still failed at the end. `failing_ms` is then a lower bound."""
     slowest_ms: float | None = None
+    """The line `slowest request`. It is null for UDP."""
     slowest_outcome: str | None = None
+    """How that request ended: `answer`, or a reason such as `HTTP 504` or `ECONNRESET`. `timeout` means no answer
+    within `--hang-timeout`, and `unfollowed` that the drill dropped it. It is null for UDP.
+    """
     patient_lost: int | None = None
+    """The line `failed for a patient client too`. It is null for UDP."""
     patient_failures: dict[str, int] = {}
+    """Those requests by reason."""
     unfollowed: int = 0
+    """The line `too many requests hung at once`. Unless this is 0, `slowest_ms` and `patient_lost` are lower bounds."""
     node: str = ""
+    """The node that failed, or whose speaker did."""
     node_back: bool | None = None
+    """Whether the node is up again. It is null without power commands."""
 
 
 def document(

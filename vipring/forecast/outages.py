@@ -51,22 +51,24 @@ def within(seconds: float) -> Outage:
 
 
 class Step(msgspec.Struct, frozen=True):
-    """A change that the forecast suggests to shorten an outage. `command` is a line for a shell, or empty.
-
-    `workload` is the one that it changes, and `nodes` are where the forecast assumes its Pods afterwards. `gain` is the
-    number of outages that this step alone prevents with vipring, summed over the deaths of all nodes. `worse_today`
-    means that the step would add outages with the load balancer that runs now. `service` is the Service that it gives
-    policy Local, if any.
-    """
+    """A change that the forecast suggests to shorten an outage."""
 
     id: str
+    """The kind of step, such as `replicas` or `reporter`."""
     text: str
+    """What to do, and on which condition."""
     command: str = ""
+    """A line for a shell that does it, or empty."""
     workload: str = ""
+    """The workload that it changes, if any."""
     nodes: tuple[str, ...] = ()
+    """Where the forecast assumes that workload's Pods afterwards."""
     gain: int = 0
+    """By how much this step alone lowers the sum of all nodes' counts, with vipring."""
     worse_today: bool = False
+    """Whether that sum rises with the load balancer that runs now."""
     service: str = ""
+    """The Service that it gives policy Local, if any."""
 
 
 class Risk(NamedTuple):

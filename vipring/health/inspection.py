@@ -86,71 +86,86 @@ class Flapping(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class NodeTrial(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The test of a Service's NodePort on one node: `failures` of `tries` connections failed."""
+    """The test of a Service's NodePort on one node."""
 
     node: str = ""
+    """The node."""
     address: str = ""
+    """Its address."""
     tries: int = 0
+    """The number of connections to its NodePort."""
     failures: int = 0
+    """How many of them failed."""
 
 
 class Target(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """The Pods to which a tested port of a Service leads. `pod` is the name of one.
-
-    `port` is the number that the targetPort stands for, or 0 if it is a name that no Pod has. `declared` are the Pods'
-    TCP ports, each with its name.
-
-    `policies` are the NetworkPolicies that close `port` to clients outside the cluster, or null if none could be read.
-    They still admit the CIDRs `admitted`, without `excepted`. `partly_isolated` means that they leave some Pods open.
-    """
+    """The Pods to which a tested port of a Service leads."""
 
     pod: str = ""
+    """The name of one of them."""
     port: int = 0
+    """The number that the `targetPort` stands for, or 0 if it is a name that no Pod has."""
     declared: tuple[tuple[int, str], ...] = ()
+    """The Pods' TCP ports, each with its name."""
     policies: tuple[str, ...] | None = None
+    """The NetworkPolicies that close `port` to clients outside the cluster, or null if none could be read."""
     admitted: tuple[str, ...] = ()
+    """The CIDRs that those policies still admit."""
     excepted: tuple[str, ...] = ()
+    """The CIDRs that they take out of those."""
     partly_isolated: bool = False
+    """True if they leave some Pods open."""
 
 
 class Connection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A test connection to one address of a Service, with its result.
-
-    `owner` is the node that announces the address on layer 2, or empty if only BGP is used. After a failure, the
-    Service's `node_port` is tried on `node`, which announces the address. `node_outcome` is the result of that
-    attempt, or null if there was none. `restricted` means that the Service has loadBalancerSourceRanges.
-
-    `repeats` counts extra connections, which are opened in two cases where a single one could miss a fault. In the
-    first, the address's traffic is spread over several nodes, listed in `shares`. In the second, traffic can still go
-    to ready endpoints on `dead_nodes`, whose speakers are down.
-
-    `failures` counts all failed connections. `outcome`, `reason` and `reported_by` (the sender of the ICMP error)
-    describe the first failure.
-
-    After a failure, `others` has the NodePort's tests on further nodes, `source` is this machine's address towards the
-    Service, and `target` describes the Service's Pods if they could be read.
-    """
+    """A test connection to one address of a Service, with its result."""
 
     service: str = ""
+    """The Service."""
     address: str = ""
+    """The address that was tested."""
     port: int = 0
+    """The TCP port that was tested."""
     pool: str = ""
+    """The address's pool."""
     owner: str = ""
+    """The node that announces the address on layer 2, or empty if only BGP is used."""
     restricted: bool = False
+    """True if the Service has `loadBalancerSourceRanges`."""
     outcome: Outcome = "timeout"
+    """`connected`, or how the first failure ended: `refused`, `timeout` (the default), `unreachable`, or `noRoute` if
+    your machine had no route.
+    """
     node: str = ""
+    """A node that announces the address. After a failure, the NodePort is tried there."""
     node_address: str = ""
+    """That node's address."""
     node_port: int = 0
+    """The Service's NodePort."""
     node_outcome: Outcome | None = None
+    """The outcome of that attempt, or null if there was none."""
     shares: tuple[NodeTrial, ...] = ()
+    """The tests of the nodes over which the address is spread."""
     repeats: int = 0
+    """The number of extra connections. They are opened where a single one could miss a fault: with `shares` or
+    `dead_nodes`.
+    """
     failures: int = 0
+    """The number of all failed connections."""
     reason: Reason = ""
+    """Why the first failure was `unreachable`, if your system tells: `noNeighbour` (no ARP or NDP reply), or the ICMP
+    error `hostUnreachable` or `prohibited`.
+    """
     reported_by: str = ""
+    """The sender of that ICMP error."""
     dead_nodes: tuple[str, ...] = ()
+    """The nodes whose speakers are down, and whose ready endpoints can still get traffic."""
     others: tuple[NodeTrial, ...] = ()
+    """After a failure, the tests of the NodePort on further nodes."""
     source: str = ""
+    """After a failure, your machine's address towards the Service."""
     target: Target | None = None
+    """After a failure, the Service's Pods, if they could be read."""
 
     @property
     def network(self) -> tuple[str, bool]:

@@ -27,13 +27,14 @@ class ResetKind(StrEnum):
     """How a reset connection depended on a dead node. Resets are counted separately for each kind."""
 
     API_SERVER = "apiServer"
+    """The connection led to the node's API server."""
     MARKED_POD = "markedPod"
+    """The connection led to a Pod that the reporter has marked, by a ClusterIP or the Pod's own address."""
     LOAD_BALANCER = "loadBalancer"
-    """The connection led through a LoadBalancer address to a dead node's Pod, whether marked as not ready or not."""
+    """The connection led through a LoadBalancer's address to any Pod on the node."""
     THROUGH_NODE = "throughNode"
-    """The connection led to a LoadBalancer address, and the dead node was forwarding it.
-
-    The count can include connections that were already closed, if their closing was not recorded.
+    """The connection led to a LoadBalancer's address, and the node itself carried it. A neighbour probes its client,
+    busy or idle. A connection whose end that neighbour has missed counts too.
     """
 
 

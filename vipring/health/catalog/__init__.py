@@ -25,23 +25,28 @@ Causes stand before their consequences. Findings of equal severity are shown in 
 
 
 class Finding(msgspec.Struct, frozen=True, kw_only=True):
-    """One diagnosed problem. Its texts may contain user input, so they must never be rendered as markup.
-
-    `object` is what is at fault, such as `node n3` or `pool default`. `nodes` are the nodes at fault, and `node` is
-    set if there is exactly one. `services` are the affected Services. `manual` links to the manual's entry.
-    `passing` marks a state that ends by itself or with planned work, and for which `status --wait` waits.
-    """
+    """One diagnosed problem. Its texts may contain user input, so they must never be rendered as markup."""
 
     id: str
+    """The finding's name, which is a heading of [Messages and findings](trouble.md)."""
     severity: Severity
+    """`error`, `warning` or `note`."""
     object: str
+    """What is at fault, such as `node n3` or `pool default`."""
     node: str = ""
+    """The node at fault, if there is exactly one."""
     cause: str
+    """What is wrong, in words."""
     remedy: str
+    """What to do about it."""
     manual: str
+    """The link to the finding's entry."""
     nodes: tuple[str, ...] = ()
+    """All nodes at fault."""
     services: tuple[str, ...] = ()
+    """The affected Services."""
     passing: bool = False
+    """True for a state that ends by itself or with planned work. `status --wait` waits for its end."""
 
     @property
     def may_hide_faults(self) -> bool:

@@ -12,13 +12,11 @@ import pytest
 from msgspec.structs import replace
 from typer.testing import CliRunner
 
-from tests.unit.pages import DOCS
 from tests.unit.vipring.timeline.cluster import Cluster
 from vipring.cli import app
 from vipring.history.incidents import incidents
 from vipring.history.journals import Copy, Journals
 from vipring.history.merge import merge
-from vipring.history.model import Silence
 from vipring.history.select import select, until
 from vipring.kube import bundlefile
 from vipring.ui.documents import history
@@ -187,8 +185,6 @@ def test_the_json_keeps_what_the_text_leaves_out():
     )
     assert {each["node"] for each in members if each["event"] == "dead"} == set(THREE)
     assert [wait["reasons"] for each in moves for wait in each["waits"]] == [["cutOff"]] * 12
-    page = (DOCS / "reference/timeline.md").read_text()
-    assert [each for each in (*switch, *Silence) if f"`{each}`" not in page] == []
 
 
 def test_a_reboot_is_no_interruption():
