@@ -30,7 +30,7 @@ def _rows(owner: type, prefix: str) -> Iterator[tuple[str, str, str, str]]:
         kind, keywords = _unwrapped(field.type)
         is_list = isinstance(kind, inspect.VarTupleType)
         inner = _own_class(kind)
-        description = keywords.get("description") or (inner and inner.__doc__)
+        description = keywords.get("description") or (inner.__doc__ if inner else None)
         meaning = " ".join(filter(None, (description, written.get(field.name))))
         if not meaning:
             raise SourceError(f"{specs.__name__}.{owner.__name__}: describe {field.name}")

@@ -13,7 +13,7 @@ import dataclasses
 import pkgutil
 from collections.abc import Iterator, Mapping
 from types import UnionType
-from typing import Annotated, TypeAliasType, Union, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, TypeAliasType, Union, get_args, get_origin, get_type_hints
 
 import msgspec
 
@@ -47,7 +47,7 @@ def _rows(
             yield from _rows(inner, f"{path}.", closed, seen)
 
 
-def _fields(owner: type) -> Iterator[tuple[str, str, object]]:
+def _fields(owner: type[Any]) -> Iterator[tuple[str, str, object]]:
     """Yield the JSON name, the docstring and the type of each public field."""
     if issubclass(owner, msgspec.Struct):
         fields = [(each.name, each.encode_name, each.type) for each in msgspec.structs.fields(owner)]
