@@ -19,6 +19,7 @@ from cluster.config.orphans import GRACE_S
 from cluster.config.resources import lastvalid
 from cluster.config.resources.kinds import BASIC_AUTH, CONFIGURING, POOL, Kind, Resource, Secret
 from cluster.config.sources import Reading, Sources
+from cluster.lognames import CommonLog
 from cluster.objects import ConfigMap, Node, Service
 
 log = structlog.get_logger()
@@ -182,7 +183,7 @@ class ConfigWatch:
         if reading == self.reading:
             return
         if self.reading is None and fallback.is_needed and fallback.stored.record.pools:
-            log.warning("lastValidUsed", configmap=lastvalid.NAME)
+            log.warning(CommonLog.LAST_VALID_USED, configmap=lastvalid.NAME)
         self.reading = reading
         self._on_reading(reading)
 
@@ -200,7 +201,7 @@ class ConfigWatch:
 
         def go_on(error: str) -> None:
             if not self._known(lastvalid.NAME):
-                log.warning("lastValidNotRead", error=error)
+                log.warning(CommonLog.LAST_VALID_NOT_READ, error=error)
                 self._absent.add(lastvalid.NAME)
                 self._news.set()
 
@@ -216,7 +217,7 @@ class ConfigWatch:
             if not matters:
                 return
             if error := self.sources.fallback.stored.error:
-                log.warning("lastValidNotRead", error=error)
+                log.warning(CommonLog.LAST_VALID_NOT_READ, error=error)
             self._news.set()
 
         reflector = Reflector(

@@ -82,7 +82,7 @@ class ControllerCollector(Collector):
         )
         sizes = GaugeMetricFamily(
             "vipring_pool_addresses",
-            "Addresses of one family that a pool can hand out.",
+            "Addresses of one family, IPv4 or IPv6, that a pool can hand out.",
             labels=["pool", "family"],
         )
         taken = GaugeMetricFamily(
@@ -175,10 +175,10 @@ def _by_family(usages: Sequence[PoolUsage]) -> Iterator[Metric]:
     for family in ("IPv4", "IPv6"):
         name = f"metallb_allocator_{family.lower()}_addresses"
         total = GaugeMetricFamily(
-            f"{name}_total", f"{family} addresses that a pool can hand out.", labels=["pool"]
+            f"{name}_total", f"{family} addresses that an IPAddressPool can hand out.", labels=["pool"]
         )
         used = GaugeMetricFamily(
-            f"{name}_in_use_total", f"{family} addresses of a pool in use.", labels=["pool"]
+            f"{name}_in_use_total", f"{family} addresses of an IPAddressPool in use.", labels=["pool"]
         )
         for usage in usages:
             found = usage.families.get(family, FamilyUsage(0, 0))

@@ -20,21 +20,23 @@ class _Collector(Collector):
         core = self._core
         marked = GaugeMetricFamily(
             "vipring_reporter_marked_pods",
-            "Pods that a reporter has marked as not ready because their node is dead.",
+            "Pods that either replica has marked as not ready because their node is dead.",
             labels=["node"],
         )
         for node, pods in core.view.marked.items():
             marked.add_metric([node], len(pods))
         writes = CounterMetricFamily(
             "vipring_reporter_writes",
-            "Writes to Pods, EndpointSlices and the ConfigMap.",
+            "Writes to a `pod`, a `slice` or the `configmap` of marked Pods. The result is `ok`, `conflict`, "
+            "`throttled` (429), `failed` or `refused`. A conflict means that another writer was faster, or an "
+            "earlier attempt whose answer is missing.",
             labels=["kind", "result"],
         )
         for labels, count in core.write_counts.items():
             writes.add_metric(labels, count)
         obstacle = GaugeMetricFamily(
             "vipring_reporter_obstacle",
-            "1 while the self-check with this code fails, so that the reporter could not fully handle a node failure.",
+            "1 while this obstacle keeps the replica from marking Pods. `cannotPublish` stops only the resets.",
             labels=["code"],
         )
         for code in Obstacle:
@@ -47,7 +49,8 @@ class _Collector(Collector):
         )
         yield CounterMetricFamily(
             "vipring_reporter_repeats",
-            "Retries of API writes that had no response yet.",
+            "Repeats of writes that had no answer after 0.4 s, or whose connection broke. A slow API server "
+            "gets up to 2 s. A write counts once in `writes_total`, however often it is repeated.",
             value=core.repeat_count,
         )
 

@@ -5,6 +5,20 @@ from enum import StrEnum
 import msgspec
 
 
+class Unready(StrEnum):
+    """Why a reporter is not ready, as /readyz says it. Each docstring is a row of docs/reference/http.md."""
+
+    FIRST_LIST = "waiting for the first list of {}"
+    """If this persists, look for `apiTrouble` in the log."""
+    POLICY = "the admission policy is not confirmed: {}"
+    """If this persists, [restore the policy](trouble.md#reportercannotwork)."""
+    NO_SPEAKER = "no speaker has answered yet: {}; {}"
+    """Wait for the speakers' upgrade, or
+    [let the reporter reach them](reporter.md#firewalls-networkpolicies-and-service-meshes). After about 15 s it becomes
+    ready anyway, [unless it would replace a working reporter](reporter.md#readiness).
+    """
+
+
 class Obstacle(StrEnum):
     """Why a reporter would not mark the Pods of a node that dies now, or would not publish their addresses."""
 

@@ -22,6 +22,7 @@ from cluster.api.aggregation import (
 from cluster.api.backoff import Backoff
 from cluster.api.client import ApiClient
 from cluster.errors import ApiError, ClusterError
+from cluster.lognames import CommonLog
 
 __all__ = ["EventRecorder", "ObjectReference", "reference"]
 
@@ -113,7 +114,7 @@ class EventRecorder:
         lost = self._queue.take_lost()
         if lost is not None:
             self._log_at = now + LOG_INTERVAL_S
-            log.warning("eventsLost", count=lost.count, about=str(lost), error=self.last_error)
+            log.warning(CommonLog.EVENTS_LOST, count=lost.count, about=str(lost), error=self.last_error)
 
     async def _post(self, post: Create | Patch) -> None:
         try:

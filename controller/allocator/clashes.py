@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from itertools import chain
 
 from cluster.address import Address
+from cluster.eventreasons import OnService
 from cluster.objects import Service
 from cluster.services.uses import UsedAddress, Via
 from controller.allocator.externaluses import EXAMINED
@@ -74,7 +75,7 @@ def clash_warning(key: str, allocator: Allocator) -> tuple[EventFact, ...]:
                 "so clients may reach the wrong Service; "
                 "give one of them another address"
             )
-            return (EventFact("Warning", "addressClash", text),)
+            return (EventFact("Warning", OnService.ADDRESS_CLASH, text),)
     return ()
 
 

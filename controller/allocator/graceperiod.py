@@ -14,9 +14,11 @@ from collections.abc import Sequence
 
 from cluster.address import Address
 from cluster.annotations import FROM_POOL
+from cluster.eventreasons import OnService
+from cluster.lognames import CommonLog
 from cluster.objects import Service
 from cluster.text import shown
-from controller.allocator.outcome import WAITING_FOR_POOL, EventFact, LogFact, Outcome
+from controller.allocator.outcome import EventFact, LogFact, Outcome
 
 
 class AllocationGrace:
@@ -54,13 +56,20 @@ class AllocationGrace:
         if not why or not (self._period_s or holder) or (not current and key in self._spent):
             self._end(key)
             return None
-        facts = () if key in self.waiting else (LogFact("waitingForPool", {"service": key, "why": why}),)
+        facts = (
+            ()
+            if key in self.waiting
+            else (LogFact(CommonLog.WAITING_FOR_POOL, {"service": key, "why": why}),)
+        )
         self.waiting[key] = why
         self._held.discard(key)
         if not current:
             text = f"{why}: the Service takes no other address for {self._period_s:g} s, in case its pool returns"
             return Outcome(
-                None, error=text, events=(EventFact("Warning", WAITING_FOR_POOL, text),), facts=facts
+                None,
+                error=text,
+                events=(EventFact("Warning", OnService.WAITING_FOR_POOL, text),),
+                facts=facts,
             )
         how_long = f"for {self._period_s:g} s"
         if holder is not None:
@@ -72,7 +81,7 @@ class AllocationGrace:
         return Outcome(
             first,
             service.metadata.annotations.get(FROM_POOL),
-            events=(EventFact("Warning", WAITING_FOR_POOL, text),),
+            events=(EventFact("Warning", OnService.WAITING_FOR_POOL, text),),
             facts=facts,
             second=second,
         )

@@ -6,15 +6,15 @@ from typing import Final, Literal
 
 from cluster.address import Address
 from cluster.config.model import Source
+from cluster.eventreasons import EventReason, OnService
+from cluster.lognames import Operation
 from cluster.objects import LoadBalancerIngress, Service
 from cluster.remedies.advice import Advice
 from cluster.remedies.allocation import Allocation
 from controller.allocator.errors import PendingCode
 from controller.allocator.reasons import listed
+from controller.lognames import ControllerLog
 
-WAITING_FOR_POOL: Final = "WaitingForPool"
-CLEAR_ASSIGNMENT: Final = "ClearAssignment"
-"""The reason of the Event for a lost address. It is a Warning unless the Service has given the address up."""
 _GENERAL: Final = Advice(Allocation.OTHER)
 
 
@@ -26,16 +26,16 @@ class EventFact:
     """
 
     type: Literal["Normal", "Warning"]
-    reason: str
+    reason: EventReason
     message: str
     advice: Advice | None = dataclasses.field(default=None, compare=False)
 
     @property
     def lasting(self) -> bool:
         """Whether the Event reports a persistent problem, which every reconciliation finds again until it is fixed."""
-        if self.reason == CLEAR_ASSIGNMENT:
+        if self.reason == OnService.CLEAR_ASSIGNMENT:
             return False
-        return self.type == "Warning" or self.reason == "AdditionalAssignFailed"
+        return self.type == "Warning" or self.reason == OnService.ADDITIONAL_ASSIGN_FAILED
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -140,13 +140,13 @@ class Findings:
             self.invalid = True
             text = f"invalid requested loadbalancer IPs: {error}"
             self._events.append(
-                EventFact("Warning", "LoadBalancerFailed", text, Advice(Allocation.INVALID_REQUEST))
+                EventFact("Warning", OnService.LOAD_BALANCER_FAILED, text, Advice(Allocation.INVALID_REQUEST))
             )
 
     def record_too_few_cluster_ips(self, error: str) -> None:
         """Record a warning that the Service requires dual stack, but has a clusterIP of only one family."""
         self._events.append(
-            EventFact("Warning", "not enough clusterips", error, Advice(Allocation.ONE_CLUSTER_IP))
+            EventFact("Warning", OnService.NOT_ENOUGH_CLUSTERIPS, error, Advice(Allocation.ONE_CLUSTER_IP))
         )
 
     def record_loss(self, address: Address, reason: str, why: str) -> None:
@@ -156,7 +156,9 @@ class Findings:
         if reason in {"notAllowedByConfig", "inUseByAnother"}:
             self._events.append(taken_event(self._key, why))
         elif reason == "familyMismatch":
-            self._events.append(EventFact("Normal", CLEAR_ASSIGNMENT, f'Released IP "{address}": {why}'))
+            self._events.append(
+                EventFact("Normal", OnService.CLEAR_ASSIGNMENT, f'Released IP "{address}": {why}')
+            )
 
     def record_failure(self, error: str, code: PendingCode, advice: Advice) -> None:
         """Record the error, log line and warning Event for a failed allocation."""
@@ -164,10 +166,10 @@ class Findings:
         self._error_code = code
         self._advice = advice
         self._facts.append(
-            LogFact("allocation failed", {"service": self._key, "error": error}, op="allocateIP")
+            LogFact("allocation failed", {"service": self._key, "error": error}, op=Operation.ALLOCATE_IP)
         )
         text = f'Failed to allocate IP for "{self._key}": {error}'
-        self._events.append(EventFact("Warning", "AllocationFailed", text))
+        self._events.append(EventFact("Warning", OnService.ALLOCATION_FAILED, text))
 
     def record_assignment(
         self, addresses: Sequence[Address], pool: str | None, *, additional: bool = False
@@ -178,14 +180,16 @@ class Findings:
         """
         for address in addresses:
             self._facts.append(
-                LogFact("ipAllocated", {"service": self._key, "ip": str(address), "pool": pool or ""})
+                LogFact(
+                    ControllerLog.IP_ALLOCATED, {"service": self._key, "ip": str(address), "pool": pool or ""}
+                )
             )
         text = (
             f'Assigned additional IP "{addresses[0]}"'
             if additional
             else f"Assigned IP {listed(addresses, self._source)}"
         )
-        self._events.append(EventFact("Normal", "IPAllocated", text))
+        self._events.append(EventFact("Normal", OnService.IP_ALLOCATED, text))
 
     def record_one_only(self, kept: Address, error: str, *, needs_both: bool, advice: Advice) -> None:
         """Record that a dual-stack Service keeps one address, but gets none of the other family.
@@ -196,10 +200,10 @@ class Findings:
         self._advice = advice
         if needs_both:
             text = f'Failed to allocate IP for "{self._key}": {error}; it keeps "{kept}"'
-            self._events.append(EventFact("Warning", "AllocationFailed", text, advice))
+            self._events.append(EventFact("Warning", OnService.ALLOCATION_FAILED, text, advice))
         else:
             text = f"cannot assign additional IP in PreferDualStack: {error}"
-            self._events.append(EventFact("Normal", "AdditionalAssignFailed", text, advice))
+            self._events.append(EventFact("Normal", OnService.ADDITIONAL_ASSIGN_FAILED, text, advice))
 
     def outcome(self, addresses: Sequence[Address], pool: str | None) -> Outcome:
         """Build the Outcome from these addresses and the collected errors, Events and log lines."""
@@ -221,10 +225,10 @@ class Findings:
 def taken_event(key: str, why: str) -> EventFact:
     """The Warning for a Service that loses an address without having asked for another."""
     text = f'current IP for "{key}" not allowed by config, will attempt for new IP assignment: {why}'
-    return EventFact("Warning", CLEAR_ASSIGNMENT, text)
+    return EventFact("Warning", OnService.CLEAR_ASSIGNMENT, text)
 
 
 def cleared(key: str, ip: str, reason: str, why: str = "") -> LogFact:
     """The log line for a Service that loses the address in its status."""
     fields = {"service": key, "ip": ip, "reason": reason}
-    return LogFact("clearAssignment", fields | {"error": why} if why else fields)
+    return LogFact(ControllerLog.CLEAR_ASSIGNMENT, fields | {"error": why} if why else fields)

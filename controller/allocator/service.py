@@ -12,6 +12,7 @@ from cluster.annotations import (
     POOL_ANNOTATIONS,
     first_annotation,
 )
+from cluster.eventreasons import OnService
 from cluster.objects import Service
 from cluster.remedies.allocation import Allocation
 from cluster.services.families import Version, missing_version, needs_both, versions_of
@@ -122,7 +123,7 @@ def left_alone(service: Service, allocator: Allocator, lb_class: str = "") -> Ou
             f"{ADDRESS_ANNOTATIONS[0]}. "
             "Otherwise change the Service's type to ClusterIP and back to LoadBalancer, without a class"
         )
-    return Outcome(None, events=(EventFact("Warning", "otherLoadBalancerClass", text),))
+    return Outcome(None, events=(EventFact("Warning", OnService.OTHER_LOAD_BALANCER_CLASS, text),))
 
 
 def converge(

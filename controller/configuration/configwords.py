@@ -1,6 +1,7 @@
 """The messages and Events about a configuration that is refused or missing. Pure."""
 
 from cluster.config.reading import MISSING, Refusal
+from cluster.eventreasons import OnConfig
 from cluster.remedies.allocation import Allocation
 from controller.allocator.outcome import EventFact
 
@@ -44,9 +45,9 @@ def stale_event(refusal: Refusal, *, loaded: bool) -> EventFact:
         rest = "the last good configuration stays in force until the controller is restarted"
     else:
         rest = "no Service gets an address until it is mended"
-    return EventFact("Warning", "configStale", f"{refusal.error}; {rest}")
+    return EventFact("Warning", OnConfig.CONFIG_STALE, f"{refusal.error}; {rest}")
 
 
 def unused_event(unused: str) -> EventFact:
     """The Event about a source of configuration that is ignored."""
-    return EventFact("Warning", "configUnused", unused)
+    return EventFact("Warning", OnConfig.CONFIG_UNUSED, unused)

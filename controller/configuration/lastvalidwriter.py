@@ -16,6 +16,7 @@ from cluster.errors import ClusterError
 from cluster.objects import ConfigMap
 from cluster.statusobjects import Repairs
 from controller.leadership.leaderelection import LeaderElection
+from controller.lognames import ControllerLog
 
 log = structlog.get_logger()
 
@@ -33,7 +34,7 @@ def _fitting(record: LastValid, lb_class: str) -> dict[str, str]:
         if size <= MAX_BYTES:
             return data
         error = f"{size} bytes, and at most {MAX_BYTES} fit a ConfigMap, so {lacking} are left out"
-        log.warning("lastValidNotStored", error=error)
+        log.warning(ControllerLog.LAST_VALID_NOT_STORED, error=error)
     return entries(NOTHING, lb_class)
 
 
@@ -149,7 +150,7 @@ class LastValidWriter:
                 self._backoff.reset()
         except ClusterError as error:
             if str(error) != self._error:
-                log.warning("lastValidNotStored", error=str(error))
+                log.warning(ControllerLog.LAST_VALID_NOT_STORED, error=str(error))
             self._error = str(error)
             return self._backoff.next_delay(error.wait_s)
         return 0.0

@@ -17,6 +17,7 @@ from cluster.config.resources.statuses import Checked, Condition, PoolStatus, st
 from cluster.config.resources.whole import Verdict
 from cluster.configwatch import ConfigWatch
 from cluster.errors import ApiError, ClusterError
+from cluster.eventreasons import OnConfig
 from cluster.statusobjects import Failures, Repairs, Report, StatusObjects, status_patch
 from controller.allocator.usage import FamilyUsage, PoolUsage
 
@@ -240,6 +241,6 @@ class ResourceStatusWriter:
         ):
             about = reference(kind.name, metadata, kind.api_version)
             if valid.status == "False":
-                self._events.event(about, "Warning", "ConfigurationError", valid.message)
+                self._events.event(about, "Warning", OnConfig.CONFIGURATION_ERROR, valid.message)
             else:
-                self._events.event(about, "Warning", "NoEffect", valid.message)
+                self._events.event(about, "Warning", OnConfig.NO_EFFECT, valid.message)

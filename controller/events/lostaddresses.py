@@ -12,10 +12,11 @@ import msgspec
 from cluster.address import Address
 from cluster.annotations import FROM_POOL, POOL_ANNOTATIONS, first_annotation
 from cluster.config.model import Config
+from cluster.eventreasons import OnService
 from cluster.objects import Service
 from controller.allocator import Allocator
 from controller.allocator.errors import AllocationError
-from controller.allocator.outcome import CLEAR_ASSIGNMENT, WAITING_FOR_POOL, EventFact, Outcome, taken_event
+from controller.allocator.outcome import EventFact, Outcome, taken_event
 from controller.allocator.service import awaited_pool, terms_of
 from controller.events.edits import (
     Edit,
@@ -198,7 +199,10 @@ def _explained(service: Service, outcome: Outcome, losses: Sequence[_Loss]) -> O
 
 
 def _tells_of_loss(event: EventFact) -> bool:
-    return event.type == "Warning" and event.reason in (WAITING_FOR_POOL, CLEAR_ASSIGNMENT)
+    return event.type == "Warning" and event.reason in (
+        OnService.WAITING_FOR_POOL,
+        OnService.CLEAR_ASSIGNMENT,
+    )
 
 
 def _remedy(service: Service, losses: Sequence[_Loss], edits: Mapping[Address, Edit]) -> str:

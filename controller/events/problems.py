@@ -4,6 +4,7 @@ import dataclasses
 from collections.abc import Iterator
 from typing import Final
 
+from cluster.eventreasons import OnService
 from cluster.objects import Service
 from cluster.remedies.advice import Advice
 from cluster.remedies.allocation import Allocation
@@ -140,7 +141,7 @@ class Notices:
 
 def _failed(pending: Pending) -> EventFact:
     cause = f'Failed to allocate IP for "{pending.service.metadata.key}": {pending.error}'
-    return EventFact("Warning", "AllocationFailed", pending.advice.after(cause))
+    return EventFact("Warning", OnService.ALLOCATION_FAILED, pending.advice.after(cause))
 
 
 def _with_remedy(event: EventFact) -> EventFact:

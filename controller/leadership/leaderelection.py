@@ -27,6 +27,7 @@ from controller.leadership.candidate import (
     Record,
     Watch,
 )
+from controller.lognames import ControllerLog
 from controller.options import ControllerOptions
 
 log = structlog.get_logger()
@@ -118,7 +119,7 @@ class LeaderElection:
             finally:
                 self._writes.remove(scope)
         if scope.cancelled_caught:
-            log.warning("writeCancelled", lease=self._name, what=what)
+            log.warning(ControllerLog.WRITE_CANCELLED, lease=self._name, what=what)
 
     async def run(self, client: ApiClient) -> Never:
         """Run until cancelled."""
@@ -155,18 +156,18 @@ class LeaderElection:
             record = await self._select_and_read(client)
             if record.holder == self.candidate.identity:
                 await self._write(client, "", record.version)
-                log.info("leaseGivenUp", lease=self._name)
+                log.info(ControllerLog.LEASE_GIVEN_UP, lease=self._name)
 
     def _deadline(self) -> float:
         return anyio.current_time() + self.candidate.cancel_at - time.monotonic()
 
     def _log(self) -> None:
         if self.candidate.unguarded:
-            log.warning("withoutLease", lease=self._name)
+            log.warning(ControllerLog.WITHOUT_LEASE, lease=self._name)
         elif self.candidate.standing_by:
-            log.info("standingBy", lease=self._name, holder=self.candidate.holder)
+            log.info(ControllerLog.STANDING_BY, lease=self._name, holder=self.candidate.holder)
         elif self.candidate.term is not None:
-            log.info("atWork", lease=self._name)
+            log.info(ControllerLog.AT_WORK, lease=self._name)
 
     async def _perform(self, client: ApiClient, request: Read | Claim) -> None:
         core = self.candidate

@@ -17,6 +17,7 @@ from cluster.objects import Node, Service
 from cluster.services.slim import read_node
 from cluster.statusobjects import Repairs
 from controller.leadership.leaderelection import ANSWER_S, LeaderElection
+from controller.lognames import ControllerLog
 from controller.watchers.apiendpoints import (
     ApiServers,
     ServerSlice,
@@ -142,7 +143,10 @@ class ApiSliceWriter:
                 self._written = wanted
                 self._trouble(Recovered())
                 self.repairs.changed()
-                log.info("apiServersWritten", servers=[server.address for server in servers_in(wanted)])
+                log.info(
+                    ControllerLog.API_SERVERS_WRITTEN,
+                    servers=[server.address for server in servers_in(wanted)],
+                )
         except ClusterError as error:
             self._trouble(Trouble.of(error, RETRY_S))
             await anyio.sleep(max(RETRY_S, min(error.wait_s, ANSWER_S)))

@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
+from cluster.eventreasons import OnService
 from cluster.objects import Service
 from cluster.remedies.advice import Advice, Remedy
 from cluster.remedies.allocation import Allocation
@@ -63,11 +64,14 @@ class Unserved:
         if service.is_of_class(self._lb_class):
             if has_address and fault is not None:
                 cause = f"nobody announces its address, because no speaker runs: {fault.cause}"
-                yield fault.advice.remedy, EventFact("Warning", "noSpeaker", fault.advice.after(cause))
+                yield (
+                    fault.advice.remedy,
+                    EventFact("Warning", OnService.NO_SPEAKER, fault.advice.after(cause)),
+                )
         elif service.spec.load_balancer_class not in served:
             theirs = service.spec.load_balancer_class
             has = f'its loadBalancerClass is "{shown(theirs)}"' if theirs else "it has no loadBalancerClass"
             ours = f'the class "{shown(self._lb_class)}"' if self._lb_class else "Services without a class"
             cause = f"{Allocation.OTHER_CLASS.symptom}: {has}, and vipring serves only {ours}"
             advice = Advice(Allocation.OTHER_CLASS, service=service.metadata.key)
-            yield advice.remedy, EventFact("Normal", "classNotServed", advice.after(cause))
+            yield advice.remedy, EventFact("Normal", OnService.CLASS_NOT_SERVED, advice.after(cause))

@@ -10,11 +10,10 @@ from itertools import takewhile
 from typing import Final
 
 from cluster.api.corrections import SETTLED_S
+from cluster.eventreasons import OnService
 from cluster.text import shown
 from controller.allocator.outcome import EventFact, LogFact
-
-FOREIGN_STATUS: Final = "foreignStatus"
-"""The log event, and the `reason` of the Event, when another controller overwrites a status or an annotation."""
+from controller.lognames import ControllerLog
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,12 +118,13 @@ class WriteConflicts:
         names = _names(sorted(conflict.others))
         fields = {"service": key, "ip": ",".join(addresses), "others": names}
         fact = LogFact(
-            FOREIGN_STATUS, fields | {"annotations": ",".join(annotations)} if annotations else fields
+            ControllerLog.FOREIGN_STATUS,
+            fields | {"annotations": ",".join(annotations)} if annotations else fields,
         )
         return (
             conflict.due,
             fact if new else None,
-            EventFact("Warning", FOREIGN_STATUS, _text(addresses, names, annotations)),
+            EventFact("Warning", OnService.FOREIGN_STATUS, _text(addresses, names, annotations)),
         )
 
     def record_written(self, key: str, now: float) -> None:

@@ -4,6 +4,7 @@ import dataclasses
 from collections.abc import Iterator
 
 from cluster.annotations import FORMER, FROM_POOL, OLD_FROM_POOL, RESERVED, UNANNOUNCED
+from cluster.eventreasons import OnService
 from cluster.objects import Service
 from cluster.services.families import version_in
 from cluster.services.slim import DEPRECATED_PREFIX
@@ -44,7 +45,9 @@ def change_warnings(service: Service, allocator: Allocator) -> Iterator[EventFac
     ips = [shown(entry.ip) for entry in service.status.load_balancer.ingress if entry.ip]
     if len(ips) > len(set(map(version_in, ips))):
         text = f"Failed to retrieve LBIPs IPFamily for {listed(ips, allocator.source)}: several are of one family"
-        yield EventFact("Warning", "nolbIPsIPFamily", text)
+        yield EventFact("Warning", OnService.NO_LB_IPS_IP_FAMILY, text)
     for key in sorted(service.metadata.annotations):
         if key.startswith(DEPRECATED_PREFIX) and key != OLD_FROM_POOL:
-            yield EventFact("Warning", "deprecatedAnnotation", f"Service uses deprecated annotation {key}")
+            yield EventFact(
+                "Warning", OnService.DEPRECATED_ANNOTATION, f"Service uses deprecated annotation {key}"
+            )

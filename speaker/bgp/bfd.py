@@ -22,6 +22,7 @@ from announcer.bgp.session import Ending, State
 from cluster.address import Address
 from cluster.config.model import Peer
 from speaker.bgp.peer import PeerSession
+from speaker.lognames import BgpLog
 from speaker.status import BfdFault
 
 log = structlog.get_logger()
@@ -168,16 +169,16 @@ class BfdMonitor:
     def _handle_change(self, report: SessionReport) -> None:
         for name in self._names(report.key):
             if report.path is Path.DOWN:
-                log.warning("bfdDown", peer=name, error=report.reason)
+                log.warning(BgpLog.BFD_DOWN, peer=name, error=report.reason)
                 self._lost(name)
             elif report.path is Path.UNKNOWN:
-                log.warning("bfdEnded", peer=name, error=report.reason)
+                log.warning(BgpLog.BFD_ENDED, peer=name, error=report.reason)
             else:
-                log.info("bfdChanged", peer=name, state=str(report.path), reason=report.reason)
+                log.info(BgpLog.BFD_CHANGED, peer=name, state=str(report.path), reason=report.reason)
 
     def _log_problem(self, report: SessionReport) -> None:
         for name in self._names(report.key):
-            log.warning("bfdProblem", peer=name, error=report.problem)
+            log.warning(BgpLog.BFD_PROBLEM, peer=name, error=report.problem)
 
 
 def _same_place(peer: Peer, other: Peer) -> bool:

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple, Protocol
 
 from cluster.address import Address
 from cluster.config.model import Peer
+from cluster.eventreasons import EventReason, OnNode, OnPeer, OnService
 from cluster.remedies.advice import Advice
 from cluster.remedies.sessions import Session, session_advice
 from speaker.bgp.readiness import OwnSession
@@ -26,13 +27,13 @@ ADDRESSES_PER_TICK: Final = 20
 class Recorder(Protocol):
     """Posts Events, given their type, reason and message. Each method returns False if the Event will not be posted."""
 
-    def record(self, service: str, kind: str, reason: str, message: str) -> bool:
+    def record(self, service: str, kind: str, reason: EventReason, message: str) -> bool:
         """Post an Event on a Service."""
 
-    def record_on_node(self, kind: str, reason: str, message: str) -> bool:
+    def record_on_node(self, kind: str, reason: EventReason, message: str) -> bool:
         """Post an Event on this speaker's Node."""
 
-    def record_on_peer(self, name: str, kind: str, reason: str, message: str) -> bool:
+    def record_on_peer(self, name: str, kind: str, reason: EventReason, message: str) -> bool:
         """Post an Event on a BGPPeer."""
 
 
@@ -99,18 +100,18 @@ class SessionEvents:
         All sessions share the Node's rate limit, so the BGPPeer's Event must not wait for that one.
         """
         message = self._stays_down(session)
-        on_node = self._recorder.record_on_node("Warning", "bgpSessionDown", message)
-        on_peer = self._post_on_peer(session, "Warning", "sessionDown", message)
+        on_node = self._recorder.record_on_node("Warning", OnNode.BGP_SESSION_DOWN, message)
+        on_peer = self._post_on_peer(session, "Warning", OnPeer.SESSION_DOWN, message)
         if on_node or on_peer:
             self._warned.add(session.peer)
         return on_node or on_peer
 
     def _note_recovery(self, session: OwnSession) -> None:
         message = f"the BGP session with {session.peer} is established"
-        self._recorder.record_on_node("Normal", "bgpSessionUp", message)
-        self._post_on_peer(session, "Normal", "sessionUp", message)
+        self._recorder.record_on_node("Normal", OnNode.BGP_SESSION_UP, message)
+        self._post_on_peer(session, "Normal", OnPeer.SESSION_UP, message)
 
-    def _post_on_peer(self, session: OwnSession, kind: str, reason: str, message: str) -> bool:
+    def _post_on_peer(self, session: OwnSession, kind: str, reason: EventReason, message: str) -> bool:
         name = session.config.name if session.config is not None else ""
         return self._recorder.record_on_peer(name, kind, reason, f'on node "{self._decider.node}", {message}')
 
@@ -145,7 +146,7 @@ class SessionEvents:
                     f'node "{decider.node}" has no BGP session for "{address}", and does not know whether other nodes '
                     f"have one: {self._stays_down(needed[0])}"
                 )
-                self._recorder.record(offer.service, "Warning", "noBgpSession", message)
+                self._recorder.record(offer.service, "Warning", OnService.NO_BGP_SESSION, message)
 
     def _gets(self, peer: Peer, address: Address) -> bool:
         pool = self._decider.advertised(address, self._decider.node)

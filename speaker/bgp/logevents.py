@@ -3,6 +3,7 @@
 from announcer.bgp.session import Changed, State
 from speaker.bgp.peer import PeerSession
 from speaker.logevents import Fields, Line
+from speaker.lognames import BgpLog
 
 
 def note_session_change(peer: str, router: PeerSession, change: Changed) -> Line | None:
@@ -17,11 +18,11 @@ def note_session_change(peer: str, router: PeerSession, change: Changed) -> Line
     }
     if change.state is State.ESTABLISHED:
         router.logged_error = ""
-        return Line("info", "sessionUp", {**fields, "msg": "BGP session established"})
+        return Line("info", BgpLog.SESSION_UP, {**fields, "msg": "BGP session established"})
     if not change.reason or router.logged_error == change.reason:
         return None
     router.logged_error = change.reason
     fields["error"] = change.reason
     if change.previous is State.ESTABLISHED:
-        return Line("warning", "sessionDown", fields)
-    return Line("warning", "sessionFailed", fields)
+        return Line("warning", BgpLog.SESSION_DOWN, fields)
+    return Line("warning", BgpLog.SESSION_FAILED, fields)

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
-from prometheus_client.core import Metric
+from prometheus_client.core import GaugeMetricFamily, Metric, UnknownMetricFamily
 
 from speaker.bgp.names import ESTABLISHED
 lazy from announcer.bfd.table import SessionReport
@@ -34,7 +34,11 @@ _GAUGES: Final[tuple[tuple[str, str, Callable[[PeerSession], float]], ...]] = (
 )
 _COUNTERS: Final[tuple[tuple[str, str, Callable[[PeerSession], float]], ...]] = (
     ("updates_total", "UPDATE messages sent.", lambda report: _count(report.sent, "UPDATE")),
-    ("updates_total_received", "UPDATE messages received.", lambda report: _count(report.received, "UPDATE")),
+    (
+        "updates_total_received",
+        "UPDATE messages received. Their routes are ignored.",
+        lambda report: _count(report.received, "UPDATE"),
+    ),
     ("opens_sent", "OPEN messages sent.", lambda report: _count(report.sent, "OPEN")),
     ("opens_received", "OPEN messages received.", lambda report: _count(report.received, "OPEN")),
     ("notifications_sent", "NOTIFICATION messages sent.", lambda report: _count(report.sent, "NOTIFICATION")),
@@ -60,27 +64,41 @@ _BFD: Final[tuple[tuple[str, str, Callable[[SessionReport], float]], ...]] = (
 def bgp_metrics(routers: Mapping[str, PeerSession]) -> Iterator[Metric]:
     """Yield the BGP session metrics, labelled by peer."""
     for name, text, value in _GAUGES:
-        yield _metric(f"bgp_{name}", text, "gauge", {router: value(router) for router in routers.values()})
+        yield _metric(
+            f"bgp_{name}", text, GaugeMetricFamily, {router: value(router) for router in routers.values()}
+        )
     for name, text, value in _COUNTERS:
-        yield _metric(f"bgp_{name}", text, "unknown", {router: value(router) for router in routers.values()})
+        yield _metric(
+            f"bgp_{name}", text, UnknownMetricFamily, {router: value(router) for router in routers.values()}
+        )
 
 
 def bfd_metrics(routers: Mapping[str, PeerSession], reports: Mapping[str, SessionReport]) -> Iterator[Metric]:
     """Yield the BFD session metrics, labelled by peer."""
     up = {routers[peer]: report.path == "up" for peer, report in reports.items()}
-    yield _metric("bfd_session_up", "1 while the BFD session is up.", "gauge", up)
+    yield _metric(
+        "bfd_session_up", "1 while BFD is up, for peers with a `bfdProfile`.", GaugeMetricFamily, up
+    )
     for name, text, value in _BFD:
         yield _metric(
-            f"bfd_{name}", text, "unknown", {routers[peer]: value(report) for peer, report in reports.items()}
+            f"bfd_{name}",
+            text,
+            UnknownMetricFamily,
+            {routers[peer]: value(report) for peer, report in reports.items()},
         )
 
 
-def _metric(name: str, text: str, kind: str, values: Mapping[PeerSession, float]) -> Metric:
+def _metric(
+    name: str,
+    text: str,
+    kind: type[GaugeMetricFamily | UnknownMetricFamily],
+    values: Mapping[PeerSession, float],
+) -> Metric:
     """Build a `metallb_*` metric with one sample per session.
 
     Counters use the kind "unknown", because MetalLB's names lack the suffix `_total` that prometheus_client enforces.
     """
-    metric = Metric(f"metallb_{name}", text, kind)
+    metric = kind(f"metallb_{name}", text, labels=["peer"])
     for router, value in values.items():
         vrf = {"vrf": router.config.vrf} if router.config.vrf else {}
         metric.add_sample(f"metallb_{name}", {"peer": router.place, **vrf}, value)

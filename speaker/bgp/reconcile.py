@@ -18,6 +18,7 @@ from speaker.bgp.bfd import BfdMonitor
 from speaker.bgp.peer import PeerSession
 from speaker.bgp.routes import Routes
 from speaker.bgp.sessions import key_of, sessions_of
+from speaker.lognames import BgpLog
 
 log = structlog.get_logger()
 
@@ -86,7 +87,7 @@ class PeerSessions:
         for name in gone:
             others = (key_of(peer) for peer in every if not peer.selects(labels))
             reason = "filteredByNodeSelector" if key_of(running[name]) in others else "removedFromConfig"
-            log.info("peerRemoved", peer=name, reason=reason)
+            log.info(BgpLog.PEER_REMOVED, peer=name, reason=reason)
             self.by_name.pop(name).stop(cease(Cease.PEER_REMOVED))
         ended = bool(gone)
         for name, peer in wanted.items():
@@ -106,7 +107,9 @@ class PeerSessions:
 
     def withdraw(self, name: str) -> None:
         """Close one session with a NOTIFICATION, so that its router drops the routes at once."""
-        log.info("routesWithdrawn", peer=name, reason="the speaker stops, but its Pod is not being deleted")
+        log.info(
+            BgpLog.ROUTES_WITHDRAWN, peer=name, reason="the speaker stops, but its Pod is not being deleted"
+        )
         self.by_name[name].stop(cease(Cease.SHUTDOWN))
 
     def close(self, *, withdraw: bool = False) -> None:
@@ -120,7 +123,7 @@ class PeerSessions:
             await router.closed()
 
     def _begin(self, name: str, peer: Peer) -> None:
-        log.info("peerAdded", peer=name, localASN=peer.shown_asn, peerASN=peer.peer_asn)
+        log.info(BgpLog.PEER_ADDED, peer=name, localASN=peer.shown_asn, peerASN=peer.peer_asn)
         heard = partial(self._queue_news, name)
         router = PeerSession(peer, self._node, rng=self._rng, on_news=heard)
         self.by_name[name] = router

@@ -10,6 +10,7 @@ from cluster.address import Address
 from cluster.api.aggregation import Labels
 from cluster.api.events import EventRecorder, ObjectReference, reference
 from cluster.config.model import Config
+from cluster.eventreasons import EventReason, OnConfig, OnNode, OnService
 from cluster.objects import Service
 from cluster.remedies.announcement import Announcement
 from cluster.services.unannouncedips import ANNOUNCED_LABEL, label_value
@@ -88,13 +89,19 @@ class ServiceEvents:
             how += f", {before}: {in_words(arrival.cause, arrival.previous, self._node)}"
         labels = ((ANNOUNCED_LABEL, label_value(address)),) if address is not None else ()
         self.record(
-            service, "Normal", "nodeAssigned", f'announcing from node "{self._node}"{how}{note}', labels
+            service,
+            "Normal",
+            OnService.NODE_ASSIGNED,
+            f'announcing from node "{self._node}"{how}{note}',
+            labels,
         )
 
     def announced_by(self, service: str, protocol: str, nodes: int, note: str = "") -> None:
         """Post the Event `nodeAssigned` with the number of nodes that announce an address of the Service."""
         count = "1 node" if nodes == 1 else f"{nodes} nodes"
-        self.record(service, "Normal", "nodeAssigned", f"announcing by {protocol.upper()} from {count}{note}")
+        self.record(
+            service, "Normal", OnService.NODE_ASSIGNED, f"announcing by {protocol.upper()} from {count}{note}"
+        )
 
     def tick(self, state: SpeakerState, now: float) -> None:
         """Post Events about lasting conditions: unannounced addresses, pools that hold node addresses, and maintenance.
@@ -126,10 +133,10 @@ class ServiceEvents:
         def post_over_nodes(sentence: str) -> bool:
             if source is None or self.recorder is None or not decider.speaks_for_all("poolOverNodes"):
                 return True
-            return self.recorder.event(source, "Warning", "poolOverNodes", sentence)
+            return self.recorder.event(source, "Warning", OnConfig.POOL_OVER_NODES, sentence)
 
         def post_maintenance(sentence: str) -> bool:
-            return self.record_on_node("Normal", "maintenance", sentence)
+            return self.record_on_node("Normal", OnNode.MAINTENANCE, sentence)
 
         present = state.unannounced.tick(decider, ownerless, now)
         self._posted = {matter: last for matter, last in self._posted.items() if matter in present}
@@ -168,19 +175,19 @@ class ServiceEvents:
         last, at = self._posted.get(matter, ("", now))
         if message == last and now - at < AGAIN_S:
             return True
-        posted = self.record(matter[0], "Warning", "notAnnounced", message)
+        posted = self.record(matter[0], "Warning", OnService.NOT_ANNOUNCED, message)
         if posted:
             self._posted[matter] = (message, now)
         return posted
 
-    def record(self, service: str, kind: str, reason: str, message: str, labels: Labels = ()) -> bool:
+    def record(self, service: str, kind: str, reason: EventReason, message: str, labels: Labels = ()) -> bool:
         """Record an Event on a Service; False where it will not be posted."""
         known = self._services.get(service)
         if known is None or self.recorder is None:
             return False
         return self.recorder.event(reference("Service", known.metadata), kind, reason, message, labels)
 
-    def record_on_node(self, kind: str, reason: str, message: str) -> bool:
+    def record_on_node(self, kind: str, reason: EventReason, message: str) -> bool:
         """Record an Event on this speaker's Node. Return False if it will not be posted."""
         # Use the node's name as the uid, as kubelets do, so that `kubectl describe node` finds the Event.
         about = ObjectReference("Node", self._node, uid=self._node)
@@ -188,7 +195,7 @@ class ServiceEvents:
             return False
         return self.recorder.event(about, kind, reason, message)
 
-    def record_on_peer(self, name: str, kind: str, reason: str, message: str) -> bool:
+    def record_on_peer(self, name: str, kind: str, reason: EventReason, message: str) -> bool:
         """Record an Event on a BGPPeer. Return False if it will not be posted, as with a ConfigMap's peer."""
         about = next((peer for peer in self._peers() if peer.name == name), None)
         if about is None or self.recorder is None:

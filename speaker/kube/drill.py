@@ -10,6 +10,7 @@ import structlog
 
 from cluster.annotations import DRILL
 from cluster.objects import Pod
+from speaker.lognames import AddressLog
 
 ANNOTATION: Final = DRILL
 EXIT_STATUS: Final = 137
@@ -39,7 +40,9 @@ class Drill:
 
 def end(value: str, processes: Iterable[int]) -> None:
     """Simulate a crash: kill the child `processes`, and exit without a graceful shutdown."""
-    log.warning("drill", value=value[:100], msg="an annotation requests a simulated crash; exiting at once")
+    log.warning(
+        AddressLog.DRILL, value=value[:100], msg="an annotation requests a simulated crash; exiting at once"
+    )
     # A process that was never started has the pid 0, which would kill the whole process group.
     for pid in filter(None, processes):
         with suppress(ProcessLookupError):

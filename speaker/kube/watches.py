@@ -23,6 +23,7 @@ from cluster.config.model import Config
 from cluster.config.reading import MISSING, no_pool
 from cluster.config.sources import Reading
 from cluster.configwatch import ConfigWatch
+from cluster.lognames import CommonLog
 from cluster.objects import SERVICE_NAME, ConfigMap, EndpointSlice, Node, Pod, Service
 from cluster.services.slicewatch import SliceWatch
 from cluster.services.slim import LOAD_BALANCERS, read_announceable, read_node
@@ -30,6 +31,7 @@ from cluster.text import few
 from speaker.kube.drill import Drill, end
 from speaker.kube.ownpod import OwnPod
 from speaker.kube.resettargets import api_servers, marked_nodes
+from speaker.lognames import AddressLog, BgpLog
 from speaker.options import SpeakerOptions
 from speaker.state import SpeakerState
 
@@ -225,7 +227,7 @@ class KubernetesWatches:
         if {"services", "nodes"} <= self._state.api.listed:
             self._may_list_slices.set()
         if self._state.api.synced and not self.api_synced.is_set():
-            log.info("stateSynced", services=len(self._state.decider.services))
+            log.info(CommonLog.STATE_SYNCED, services=len(self._state.decider.services))
             if self._state.decider.config is None and self._state.config.error is None:
                 self._log_no_config()
             self.api_synced.set()
@@ -294,7 +296,7 @@ class KubernetesWatches:
                 self._log_no_config()
             if state.config.error is not None:
                 state.api.update_errors += 1
-                log.error("configStale", **self._source(), error=state.config.error)
+                log.error(CommonLog.CONFIG_STALE, **self._source(), error=state.config.error)
         self._mark_synced("configmaps")
 
     def retry_config(self) -> None:
@@ -306,17 +308,17 @@ class KubernetesWatches:
     def _accept(self, config: Config) -> None:
         self._state.config.on_change()
         self._state.decider.set_config(as_announced(config))
-        log.info("configLoaded", **self._source(), pools=[pool.name for pool in config.pools])
+        log.info(CommonLog.CONFIG_LOADED, **self._source(), pools=[pool.name for pool in config.pools])
         for warning in config.remarks:
-            log.warning("configRemark", **self._source(), msg=warning)
+            log.warning(AddressLog.CONFIG_REMARK, **self._source(), msg=warning)
         if config.held:
-            log.info("waitingForPool", ips=few(map(str, sorted(config.held, key=by_number))))
+            log.info(CommonLog.WAITING_FOR_POOL, ips=few(map(str, sorted(config.held, key=by_number))))
         for peer in config.peers_without_password:
-            log.error("peerPasswordUnknown", peer=peer.name)
+            log.error(BgpLog.PEER_PASSWORD_UNKNOWN, peer=peer.name)
 
     def _log_no_config(self) -> None:
         why = {"why": no_pool(self._namespace)} if self._state.config.source == "resources" else {}
-        log.warning("noConfig", **self._source(), **why)
+        log.warning(CommonLog.NO_CONFIG, **self._source(), **why)
 
     def _source(self) -> dict[str, str]:
         """Return the log field with the ConfigMap's name, or no field if the configuration comes from CRDs."""

@@ -7,6 +7,7 @@ from announcer.layer2.conflicts import ConflictResponse, Who
 from announcer.layer2.messages import ForeignAnswer
 from announcer.layer2.ratelimit import RateLimiter
 from cluster.address import Address
+from cluster.eventreasons import EventReason, OnService
 
 FOREIGN_AGAIN_S: Final = 600.0
 """The minimum interval between Events on a Service about the same address and MAC.
@@ -23,7 +24,7 @@ A limit is needed because any host on the segment can forge MACs.
 class ConflictEvents:
     """Posts rate-limited Kubernetes Events about address conflicts, through the callback `record` (`Loop.record`)."""
 
-    def __init__(self, record: Callable[[str, str, str, str], bool]) -> None:
+    def __init__(self, record: Callable[[str, str, EventReason, str], bool]) -> None:
         self._record = record
         self._limiter: RateLimiter[tuple[str, Address, bytes, ConflictResponse]] = RateLimiter(
             again_s=FOREIGN_AGAIN_S, most=MAX_FOREIGN_REPORTED
@@ -38,7 +39,9 @@ class ConflictEvents:
         if event.who is Who.PLAIN:
             return
         over = event.response is ConflictResponse.OVER
-        kind, reason = ("Normal", "foreignAnswerOver") if over else ("Warning", "foreignAnswer")
+        kind, reason = (
+            ("Normal", OnService.FOREIGN_ANSWER_OVER) if over else ("Warning", OnService.FOREIGN_ANSWER)
+        )
         for service in users:
             about = service, event.address, event.mac, event.response
             if self._limiter.admit(about, now) is None:

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator
 
-from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric
+from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metric, UnknownMetricFamily
 
 from speaker.decide.readonly import DecisionView
 from speaker.layer2.claims import Claims
@@ -31,12 +31,15 @@ def _claims(
     yield states
     yield CounterMetricFamily(
         "vipring_foreign_answers",
-        "Reported address conflicts: a foreign host answered ARP or NDP for an address of this node.",
+        "Reported address conflicts: a foreign host answered ARP or NDP for an address of this node. "
+        "MetalLB's speakers do not count.",
         value=claims.foreign_answers,
     )
     conflicts = GaugeMetricFamily(
         "vipring_address_conflict",
-        "1 for each address for which a foreign host, or the kernel of the node `holder`, answers ARP or NDP.",
+        "1 while another machine answers ARP or NDP for the address. A speaker of this cluster with another "
+        "secret does not count. `holder` is set only by a node that has the address on an interface, and "
+        "is its name.",
         labels=["ip", "service", "holder"],
     )
     for address in claims.in_conflict():
@@ -63,19 +66,22 @@ def _responder(facts: ResponderFacts, decider: DecisionView) -> Iterator[Metric]
         ("responses_sent", "ARP and NDP replies sent."),
         ("gratuitous_sent", "Gratuitous ARP and NDP frames sent."),
     ):
-        metric = Metric(f"metallb_layer2_{name}", text, "unknown")
+        metric = UnknownMetricFamily(f"metallb_layer2_{name}", text, labels=["ip"])
         for address, counters in used.items():
             metric.add_sample(f"metallb_layer2_{name}", {"ip": str(address)}, getattr(counters, name))
         yield metric
     dropped = CounterMetricFamily(
-        "vipring_layer2_dropped", "ARP and NDP frames that were not answered.", labels=["reason"]
+        "vipring_layer2_dropped",
+        "ARP and NDP frames that were not answered, mostly for other addresses (`notAnnounced`). `arpLimit` "
+        "counts clients' requests beyond `--arp-limit`.",
+        labels=["reason"],
     )
     for reason, count in facts.drops.items():
         dropped.add_metric([str(reason)], count)
     yield dropped
     yield CounterMetricFamily(
         "vipring_lease_expired",
-        "Times that an ARP or NDP responder stopped answering, because its watchdog timer was not renewed.",
+        "Times that an ARP or NDP responder stopped answering, because the speaker had stalled.",
         value=facts.leases_expired,
     )
     yield CounterMetricFamily(

@@ -13,6 +13,7 @@ from announcer.layer2.messages import ClaimChanged, ResponderEvent, Sighted
 from cluster.address import Address
 from speaker.announcements import Announcements, Notice, ServiceAnnounced
 from speaker.logevents import Line
+from speaker.lognames import AddressLog
 
 RESUME_S: Final = 10.0
 """How long the logging of withdrawals is deferred after the responder's watchdog timer has stopped all announcements.
@@ -102,6 +103,6 @@ class Resumption:
         if now >= self._until:
             outputs += self.end(list(self._interfaces))
         if self._resumed and not self._deferred:
-            outputs.append(Line("info", "announcingResumed", {"addresses": self._resumed}))
+            outputs.append(Line("info", AddressLog.ANNOUNCING_RESUMED, {"addresses": self._resumed}))
             self._resumed = 0
         return outputs

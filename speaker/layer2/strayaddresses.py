@@ -10,10 +10,12 @@ from typing import Final
 from announcer.layer2.process.localaddresses import LocalAddresses, answering_holder
 from announcer.layer2.process.netlink import AddressSet
 from cluster.address import Address
+from cluster.eventreasons import OnService
 from speaker.announcer import Loop
 from speaker.decide.readonly import DecisionView
 from speaker.layer2.facts import ResponderFacts
 from speaker.logevents import Line
+from speaker.lognames import AddressLog
 from speaker.status import StrayAddressStatus
 
 CHECK_S: Final = 5.0
@@ -74,11 +76,13 @@ class StrayAddresses:
             f"Stop the program that adds it, and run `{stray.deletion}` there."
         )
         line = Line(
-            "warning", "strayAddress", {"ip": stray.address, "interface": stray.interface, "msg": message}
+            "warning",
+            AddressLog.STRAY_ADDRESS,
+            {"ip": stray.address, "interface": stray.interface, "msg": message},
         )
         self._loop.emit([line])
         for service in stray.services:
-            self._loop.record(service, "Warning", "foreignAnswer", message)
+            self._loop.record(service, "Warning", OnService.FOREIGN_ANSWER, message)
 
     def _others_may_own(self, address: Address) -> bool:
         """Whether another node may announce the address by layer 2. Otherwise the kernel's replies mislead nobody."""

@@ -11,6 +11,7 @@ from typing import Final
 import structlog
 
 from cluster.address import Network
+from cluster.lognames import CommonLog
 from election.order import Order
 from gossip.errors import RejectReason
 from gossip.member import MemberState
@@ -38,6 +39,7 @@ from speaker.logevents import (
     rejected_line,
     unreachable_line,
 )
+from speaker.lognames import AddressLog, RingLog
 from speaker.loop.absences import record_absence, with_restart
 from speaker.options import SpeakerOptions
 from speaker.ring.compatibility import INHERITED, SpeakerGroup, SpeakerIndex
@@ -99,7 +101,9 @@ class RingEventHandler:
         self.update_mode()
         if not state.joined:
             log.info(
-                "ringJoined", members=sorted(ring.gossip.members()), eligible=ring.advertised_meta.eligible
+                RingLog.RING_JOINED,
+                members=sorted(ring.gossip.members()),
+                eligible=ring.advertised_meta.eligible,
             )
         state.joined = True
         state.decider.set_members(self.eligible, "joined")
@@ -137,7 +141,7 @@ class RingEventHandler:
                 # A restarted speaker has to refute what peers still gossip about its previous process. That is normal,
                 # so it is not logged as a warning.
                 level = log.info if event.earlier_life else log.warning
-                level("refuted", incarnation=event.incarnation, by=event.accuser)
+                level(RingLog.REFUTED, incarnation=event.incarnation, by=event.accuser)
                 if not event.earlier_life:
                     for responder in self._state.responders:
                         responder.refuted()
@@ -152,7 +156,7 @@ class RingEventHandler:
                     responder.probe(event.view)
                 self._state.relay.member_doubted(event.view)
             case EventsLost():
-                log.warning("eventsLost", count=event.count)
+                log.warning(CommonLog.EVENTS_LOST, count=event.count)
                 self._resync()
                 if self._decides:
                     self._state.decider.set_members(self.eligible, "eventsLost")
@@ -160,7 +164,7 @@ class RingEventHandler:
                 self._member_event(event)
 
     def _member_event(self, event: MemberEvent) -> None:
-        name = event_name(event)
+        name = event_name(event).value
         self._state.member_event(event.view.name, name, time.monotonic())
         by = event.by if isinstance(event, MemberSuspect | MemberDead) else ""
         detail = RESTARTING if will_be_back(event.view) else by
@@ -407,7 +411,7 @@ class RingEventHandler:
         self._state.decider.rank_workers_last(found.workers_last)
         self._state.decider.heed_cordon(found.heeds_cordon)
         if found.order is not before.order:
-            log.info("orderChanged", order=str(found.order), reason=found.because)
+            log.info(RingLog.ORDER_CHANGED, order=str(found.order), reason=found.because)
         self._ring.advertise(
             replace(
                 self._ring.own,
@@ -417,11 +421,11 @@ class RingEventHandler:
             )
         )
         if found.label_inherited and not before.label_inherited and self._options.ignore_exclude_lb:
-            log.warning("labelInherited", msg=INHERITED)
+            log.warning(AddressLog.LABEL_INHERITED, msg=INHERITED)
         self._warn_once(
-            "versionUnknown", found.unread, f"taken for one that elects by the order {found.order}"
+            RingLog.VERSION_UNKNOWN, found.unread, f"taken for one that elects by the order {found.order}"
         )
-        self._warn_once("orderDiffers", found.against, "some addresses may have no owner, others two")
+        self._warn_once(RingLog.ORDER_DIFFERS, found.against, "some addresses may have no owner, others two")
 
     def _read_pods(self) -> None:
         peers = self._state.peers
@@ -451,7 +455,7 @@ class RingEventHandler:
         if self._ring.secret is not None and "pods" in self._state.api.listed:
             self._ring.secret.need_prefix_keys(self._state.older_speakers.exist, time.monotonic())
 
-    def _warn_once(self, event: str, found: tuple[SpeakerGroup, ...], meaning: str) -> None:
+    def _warn_once(self, event: RingLog, found: tuple[SpeakerGroup, ...], meaning: str) -> None:
         """Log one warning for each group of speakers, the first time that it is seen."""
         for speakers in found:
             if speakers.what not in self._warned:

@@ -72,7 +72,8 @@ class SpeakerCollector(Collector):
     def _faults(self) -> GaugeMetricFamily:
         gauge = GaugeMetricFamily(
             "vipring_node_fault",
-            "1 while this node cannot pass packets between clients and Pods, for this reason.",
+            "1 while this node cannot pass packets between clients and Pods. The reason is `forwardingOff`, "
+            "`noDefaultRoute` or `podsUnreachable`.",
             labels=["reason"],
         )
         present = {fault.reason for fault in self._state.faults if fault.certain and not fault.recovering}
@@ -83,7 +84,7 @@ class SpeakerCollector(Collector):
     def _announcements(self) -> Iterator[Metric]:
         announced = GaugeMetricFamily(
             "metallb_speaker_announced",
-            "Services whose address is announced from this node.",
+            "1 for each address of a Service that this node announces.",
             labels=["service", "protocol", "node", "ip"],
         )
         for announcer in self._state.advertisers():
@@ -97,7 +98,8 @@ class SpeakerCollector(Collector):
         )
         yield GaugeMetricFamily(
             "vipring_addresses_unowned",
-            "Addresses that no node is eligible to announce. Every speaker reports the cluster's total.",
+            "Addresses that no node is eligible to announce, on layer 2 or by BGP. Every speaker reports the "
+            "cluster's total.",
             value=self._state.decider.unowned,
         )
         yield GaugeMetricFamily(
@@ -114,7 +116,7 @@ class SpeakerCollector(Collector):
         state = self._state
         named = GaugeMetricFamily(
             "vipring_service_unannounced",
-            "Addresses of Services that no node announces. One speaker reports them.",
+            f"Addresses of Services that no node announces. One speaker reports up to {MAX_UNANNOUNCED} of them.",
             labels=["service", "ip", "reason"],
         )
         if state.decider.speaks_for_all("unannounced"):
@@ -136,7 +138,8 @@ class SpeakerCollector(Collector):
         decider = self._state.decider
         nodes = GaugeMetricFamily(
             "vipring_node_state",
-            "1 for the state of each Node: alive, dead or absent. One speaker reports them.",
+            "1 for each Node, from one speaker. It is `alive` in the ring, `dead`, or `absent` without a sign "
+            "of death, as while its speaker is replaced. `maintenance` is `true` or `false`.",
             labels=["member", "state", "maintenance"],
         )
         if decider.speaks_for_all("nodes"):
@@ -197,7 +200,8 @@ class SpeakerCollector(Collector):
         )
         yield GaugeMetricFamily(
             "vipring_reporter_installed",
-            "1 while the reporter's ConfigMap exists. Always 0 without --reset-connections.",
+            "1 while the reporter's ConfigMap exists. Speakers export it, and it is always 0 without "
+            "`--reset-connections`.",
             value=int(state.reporter_installed),
         )
 
@@ -216,7 +220,7 @@ class SpeakerCollector(Collector):
         outsiders = state.outsiders()
         yield GaugeMetricFamily(
             "vipring_speakers_not_reached",
-            "Running speakers that are unreachable: the ring's port (7946) is blocked, or their secret differs.",
+            "Running speakers that are unreachable: the ring's port is blocked, or their secret differs.",
             value=len(outsiders),
         )
         yield GaugeMetricFamily(
@@ -224,7 +228,9 @@ class SpeakerCollector(Collector):
             "Running speakers that are unreachable because their ring secret differs from this speaker's.",
             value=sum(outsider.problem == ANOTHER_SECRET for outsider in outsiders),
         )
-        events = CounterMetricFamily("vipring_membership_events", "Membership events.", labels=["event"])
+        events = CounterMetricFamily(
+            "vipring_membership_events", "Membership changes, by log event.", labels=["event"]
+        )
         for event, count in state.membership_events.items():
             events.add_metric([event], count)
         yield events

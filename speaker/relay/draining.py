@@ -3,6 +3,8 @@
 from collections.abc import Callable
 from typing import Final
 
+from cluster.eventreasons import EventReason, OnNode
+
 COUNT_S: Final = 3.0
 """The interval at which a node in maintenance counts its connections. Each count reads the whole conntrack table."""
 DRAINED_COUNT_S: Final = 60.0
@@ -15,7 +17,7 @@ class Draining:
     `record` posts an Event on the Node, given its type, reason and message. It returns False if the Event is dropped.
     """
 
-    def __init__(self, record: Callable[[str, str, str], bool]) -> None:
+    def __init__(self, record: Callable[[str, EventReason, str], bool]) -> None:
         self.connections: int | None = None
         """The latest number of open TCP connections. None outside maintenance, and while it is unknown."""
         self._record = record
@@ -56,9 +58,11 @@ class Draining:
         self._empty_counts = self._empty_counts + 1 if connections == 0 and not announcing else 0
         if connections > 0 and self._posted != "open":
             count = "1 open TCP connection" if connections == 1 else f"{connections} open TCP connections"
-            if self._record("Normal", "connectionsOpen", f"in maintenance: this node still carries {count}"):
+            if self._record(
+                "Normal", OnNode.CONNECTIONS_OPEN, f"in maintenance: this node still carries {count}"
+            ):
                 self._posted = "open"
         elif self._empty_counts > 1 and self._posted != "ended":
             message = "in maintenance: this node carries no TCP connection to a LoadBalancer address any more"
-            if self._record("Normal", "connectionsEnded", message):
+            if self._record("Normal", OnNode.CONNECTIONS_ENDED, message):
                 self._posted = "ended"

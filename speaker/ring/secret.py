@@ -13,6 +13,7 @@ from anyio.abc import TaskStatus
 from gossip.rotation import Rotation
 from gossip.shell import Ring
 from gossip.wire.keyring import Keyring, hashed_key
+from speaker.lognames import RingLog
 from speaker.options import MAX_SECRET_BYTES, RingOptions, fingerprint, secret_file
 from speaker.ring.prefixkeys import PrefixKeys
 
@@ -82,7 +83,7 @@ class SecretKeeper:
     async def _pass_on(self, ring: Ring, on_keys: Callable[[Sequence[bytes]], None]) -> None:
         if self._changed:
             log.info(
-                "ringKeysChanged",
+                RingLog.RING_KEYS_CHANGED,
                 keys=self.rotation.secrets,
                 incoming=self.rotation.later,
                 prefixKeys=self.prefixes.state,
@@ -118,5 +119,5 @@ class SecretKeeper:
     def _complain(self, text: str) -> None:
         """Log that the secret file is unusable, unless the error is unchanged. The active keys stay in use."""
         if text != self._complaint:
-            log.warning("secretUnreadable", path=str(self._path), error=text)
+            log.warning(RingLog.SECRET_UNREADABLE, path=str(self._path), error=text)
         self._complaint = text

@@ -67,7 +67,7 @@ def test_the_alerts_have_metallbs_names_and_use_metrics_that_exist(helm: Helm) -
         "MetalLBBGPSessionDown",
         "Mine",
     ]
-    # tests/unit/test_manual.py compares this page with the programs.
+    # The page's tables are generated from the programs.
     exported = re.findall(
         r"`((?:metallb|vipring)_\w+)", (MANIFESTS.parent / "docs" / "reference/metrics.md").read_text()
     )

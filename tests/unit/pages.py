@@ -1,4 +1,4 @@
-"""The pages of the manual: where they are, their anchors, and their marked tables."""
+"""The pages of the manual: where they are, their anchors, sections and examples."""
 
 import re
 from functools import cache
@@ -49,20 +49,6 @@ def section(link: str) -> str:
     found = section_of((ROOT / page).read_text(), anchor)
     assert found, link
     return found
-
-
-def rows(page: str, name: str) -> list[list[str]]:
-    """The cells of all tables that follow a mark `name`."""
-    _, *marked = (DOCS / page).read_text(encoding="utf-8").split(f"<!-- checked: {name} -->\n")
-    assert marked, f"docs/{page} has no mark <!-- checked: {name} -->"
-    tables = [text.lstrip("\n").partition("\n\n")[0] for text in marked]
-    lines = [line for table in tables for line in table.splitlines()[2:]]
-    assert all(line.startswith("| ") for line in lines), lines
-    return [[cell.strip() for cell in line.strip("|").split(" | ")] for line in lines]
-
-
-def names(page: str, name: str) -> list[str]:
-    return [word for row in rows(page, name) for word in re.findall(r"`([^`]+)`", row[0])]
 
 
 def examples(page):

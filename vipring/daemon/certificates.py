@@ -14,6 +14,7 @@ lazy from cryptography.hazmat.primitives import hashes, serialization
 lazy from cryptography.hazmat.primitives.asymmetric import ec
 
 from announcer.memoryfile import memory_file
+from cluster.lognames import CommonLog
 from vipring.daemon.flagvalues import FlagError
 from vipring.daemon.secureflags import SecureOptions
 
@@ -120,9 +121,11 @@ class Certificates:
             # The empty password keeps OpenSSL from prompting on the terminal if the key is encrypted.
             context.load_cert_chain(self._files[0], self._files[1], password=b"")
         except OSError as error:
-            log.warning("metricsCertificateRefused", directory=self._options.cert_dir, error=str(error))
+            log.warning(
+                CommonLog.METRICS_CERTIFICATE_REFUSED, directory=self._options.cert_dir, error=str(error)
+            )
             return None
-        log.info("metricsCertificateLoaded", directory=self._options.cert_dir)
+        log.info(CommonLog.METRICS_CERTIFICATE_LOADED, directory=self._options.cert_dir)
         return context
 
     def _self_signed(self) -> ssl.SSLContext:

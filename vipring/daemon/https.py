@@ -28,6 +28,7 @@ from uvicorn.server import ServerState
 from cluster.api.client import ApiClient, process_access
 from cluster.api.errorlog import ErrorLogFilter
 from cluster.api.pace import Rate
+from cluster.lognames import CommonLog
 from vipring.daemon.abandoned import CancelAbandoned
 from vipring.daemon.authorizer import AuthResult
 from vipring.daemon.certificates import Certificates
@@ -105,15 +106,17 @@ class SecureMetrics(Collector):
         try:
             self._certificates = Certificates(options)
         except Exception as error:  # noqa: BLE001  (the daemon runs on without the HTTPS port)
-            log.warning("secureMetricsUnavailable", port=options.port, error=str(error))
+            log.warning(CommonLog.SECURE_METRICS_UNAVAILABLE, port=options.port, error=str(error))
 
     @override
     def collect(self) -> Iterator[Metric]:
         yield GaugeMetricFamily(
-            "vipring_secure_metrics_listening", "1 if the HTTPS port is open.", int(self._listening)
+            "vipring_secure_metrics_listening",
+            "1 while the HTTPS port is open. Absent where it is turned off.",
+            int(self._listening),
         )
         answers = CounterMetricFamily(
-            "vipring_secure_metrics_requests", "Requests for /metrics by HTTPS.", labels=["code"]
+            "vipring_secure_metrics_requests", "Requests to the HTTPS port, by HTTP status.", labels=["code"]
         )
         for result in AuthResult:
             answers.add_metric([str(result.value)], self._answers[result])
@@ -154,7 +157,7 @@ class SecureMetrics(Collector):
         cause = leaves(error)[0]
         text = f"{type(cause).__name__}: {cause}; {consequence}"
         if self._faults.admit(consequence, text, time.monotonic()):
-            log.warning("secureMetricsUnavailable", port=self._options.port, error=text)
+            log.warning(CommonLog.SECURE_METRICS_UNAVAILABLE, port=self._options.port, error=text)
 
     async def _open_listener(self) -> socket.socket:
         host = self._options.host
@@ -168,13 +171,13 @@ class SecureMetrics(Collector):
                     text = (
                         f"cannot listen on {host or '*'}: {error.strerror}; tried again every {RETRY_S:g} s"
                     )
-                    log.warning("secureMetricsUnavailable", port=port, error=text)
+                    log.warning(CommonLog.SECURE_METRICS_UNAVAILABLE, port=port, error=text)
                 logged = True
                 await anyio.sleep(RETRY_S)
             else:
                 listener.setblocking(False)
                 self._listening = True
-                log.info("secureMetricsListening", port=port)
+                log.info(CommonLog.SECURE_METRICS_LISTENING, port=port)
                 return listener
 
     def _application(self, registry: CollectorRegistry, reviewer: Reviewer) -> Starlette:

@@ -14,6 +14,8 @@ from typing import Any, BinaryIO, Final, cast, override
 
 import msgspec
 
+from cluster.lognames import CommonLog
+
 # Keep structlog from importing rich, which would cost a daemon 6 MB for coloured tracebacks that it never prints.
 sys.modules.setdefault("rich", None)  # type: ignore[arg-type]  # None forbids the import
 # Keep structlog from loading greenlet, and with it the C++ runtime library.
@@ -127,7 +129,7 @@ class _Library(logging.Handler):
             log = log.bind(client=client)
         if record.exc_info and record.exc_info[1]:
             log = log.bind(error=repr(record.exc_info[1]))
-        log.log(record.levelno, "library", msg=record.getMessage())
+        log.log(record.levelno, CommonLog.LIBRARY, msg=record.getMessage())
 
 
 class _Lenient(io.RawIOBase):
@@ -161,7 +163,7 @@ class _Lenient(io.RawIOBase):
                 lost = {
                     "ts": rfc3339(time.time_ns()),
                     "level": "warning",
-                    "event": "linesLost",
+                    "event": CommonLog.LINES_LOST,
                     "count": self._lost,
                 }
                 self._lost = 0

@@ -2,6 +2,7 @@
 
 from announcer.relay.messages import FlowsDeleted, Restored, ShortageChanged
 from speaker.logevents import Fields, Line
+from speaker.lognames import RelayLog
 from speaker.relay.probing.verdicts import NeighbourChanged
 from speaker.relay.resetting.resetcounts import DeathSummary
 
@@ -9,22 +10,24 @@ from speaker.relay.resetting.resetcounts import DeathSummary
 def neighbour_line(change: NeighbourChanged) -> Line:
     """Build the log line for a change in the probe state of another node's address."""
     fields = {"neighbour": change.node, "address": str(change.address), "state": str(change.state)}
-    return Line("info", "relayNeighbour", {**fields})
+    return Line("info", RelayLog.RELAY_NEIGHBOUR, {**fields})
 
 
 def restored_line(event: Restored) -> Line:
     """Build the warning that another program deleted the relay's rules, and that they were written again."""
     message = f"another program deleted the relay's IPv{event.version} rules; they were written again"
-    return Line("warning", "relayRestored", {"msg": message})
+    return Line("warning", RelayLog.RELAY_RESTORED, {"msg": message})
 
 
 def shortage_line(event: ShortageChanged) -> Line:
     """Build the warning that a shortage keeps the relay from rewriting its rules, or the line for its end."""
     if not event.cause:
-        return Line("info", "relayShortageEnded", {"family": f"IPv{event.version}"})
+        return Line("info", RelayLog.RELAY_SHORTAGE_ENDED, {"family": f"IPv{event.version}"})
     message = "the relay cannot rewrite its rules; it keeps those that work, and tries again"
     return Line(
-        "warning", "relayShortage", {"family": f"IPv{event.version}", "error": event.cause, "msg": message}
+        "warning",
+        RelayLog.RELAY_SHORTAGE,
+        {"family": f"IPv{event.version}", "error": event.cause, "msg": message},
     )
 
 
@@ -40,9 +43,9 @@ def resets_line(summary: DeathSummary) -> Line:
         "unanswered": summary.unanswered,
         **withheld,
     }
-    return Line("info", "connectionsReset", fields)
+    return Line("info", RelayLog.CONNECTIONS_RESET, fields)
 
 
 def flows_line(event: FlowsDeleted) -> Line:
     """Build the log line that counts the conntrack entries deleted after a node's death."""
-    return Line("info", "relayFlowsDeleted", {"tcp": event.tcp, "udp": event.udp})
+    return Line("info", RelayLog.RELAY_FLOWS_DELETED, {"tcp": event.tcp, "udp": event.udp})

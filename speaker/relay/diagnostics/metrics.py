@@ -13,7 +13,9 @@ from speaker.status import ClientListStatus, RelayStatus
 def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, int]) -> Iterator[Metric]:
     """Yield the relay's metrics. `resets` counts the connections reset after node failures, by kind of destination."""
     yield GaugeMetricFamily(
-        "vipring_relay_active", "1 while the relay works on this node.", value=int(status.state == "active")
+        "vipring_relay_active",
+        "1 while the relay works on this node, at least to keep connections open.",
+        value=int(status.state == "active"),
     )
     yield GaugeMetricFamily(
         "vipring_relay_unavailable",
@@ -24,8 +26,8 @@ def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, 
         ("packets", "TCP packets of other nodes' connections that were relayed.", counters.relayed),
         (
             "second_choices",
-            "SYNs and UDP datagrams relayed to another node "
-            "because kube-proxy picked a Pod on an unreachable node, or none.",
+            "SYNs and UDP datagrams relayed to another node, because kube-proxy picked a Pod on an unreachable "
+            "node. SYNs to a spread address that kube-proxy did not forward count too.",
             counters.second_choices,
         ),
         (
@@ -35,7 +37,8 @@ def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, 
         ),
         (
             "held_packets",
-            "TCP packets of unknown connections that were dropped instead of causing a reset.",
+            "TCP packets of unknown connections that were dropped instead of causing a reset, while a silent "
+            "node had its grace period.",
             counters.held,
         ),
         (
@@ -58,7 +61,9 @@ def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, 
         yield CounterMetricFamily(f"vipring_relay_{name}", text, value=value)
     reset = CounterMetricFamily(
         "vipring_relay_reset_connections",
-        "TCP connections to or through dead nodes that were ended, by a reset or by deleting their conntrack entry.",
+        "TCP connections of a dead node that were ended, by a reset or by deleting their conntrack entry. "
+        "They led to its `apiServer`, to a `markedPod`, or to a Pod behind a `loadBalancer`. With "
+        "`throughNode`, the node itself carried them.",
         labels=["target"],
     )
     for target, count in resets.items():
@@ -66,7 +71,8 @@ def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, 
     yield reset
     neighbours = GaugeMetricFamily(
         "vipring_relay_neighbours",
-        "Addresses of other nodes that the relay probes, by probe result.",
+        "Addresses of other nodes that the relay probes: `probing`, `proven`, `alive` (only pings or Pods "
+        "answer) or `silent`.",
         labels=["state"],
     )
     states = Counter(neighbour.state for neighbour in status.neighbours)
@@ -86,7 +92,9 @@ def _client_lists(lists: Sequence[ClientListStatus]) -> Iterator[Metric]:
     labels = ["namespaces", "family"]
     clients = GaugeMetricFamily(
         "vipring_relay_client_list_clients",
-        "Other nodes' TCP connections recorded in a client list, so that they can be reset if their node dies.",
+        "Other nodes' TCP connections recorded in a client list, so that they can be reset if their node "
+        "dies. The count is about 12 s old, or a minute for long lists. Beyond 64 namespaces, several share "
+        "a list.",
         labels=labels,
     )
     size = GaugeMetricFamily(
