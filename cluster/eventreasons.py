@@ -13,17 +13,21 @@ class OnService(StrEnum):
     `RequireDualStack`.
     """
     ADDITIONAL_ASSIGN_FAILED = "AdditionalAssignFailed"
-    """A `PreferDualStack` Service has only one address. Add the other family to
-    [the same pool](services.md#dual-stack).
+    """A `PreferDualStack` Service has only one address.
+
+    Add the other family to [the same pool](services.md#dual-stack).
     """
     WAITING_FOR_POOL = "WaitingForPool"
-    """No suitable pool contains the address any more. The Service keeps it for 10 s, and the Event names the pool and
-    the edit. If it has lost it already, it takes no other for that long.
+    """No suitable pool contains the address any more.
+
+    The Service keeps it for 10 s, and the Event names the pool and the edit. If it has lost it already, it takes no
+    other for that long.
     """
     CLEAR_ASSIGNMENT = "ClearAssignment"
-    """The Service has lost an address, and gets another if one is free. After a pool's edit, the Event has
-    [the way back](services.md#a-service-has-lost-its-address). It is Normal only if the Service has dropped that IP
-    family.
+    """The Service has lost an address, and gets another if one is free.
+
+    After a pool's edit, the Event has [the way back](services.md#a-service-has-lost-its-address). It is Normal only if
+    the Service has dropped that IP family.
     """
     LOAD_BALANCER_FAILED = "LoadBalancerFailed"
     """The requested address is invalid, so the current one stays. Fix the annotation or `loadBalancerIP`."""
@@ -34,8 +38,9 @@ class OnService(StrEnum):
     NO_LB_IPS_IP_FAMILY = "nolbIPsIPFamily"
     """The status held several addresses of one family and is being rewritten."""
     OTHER_LOAD_BALANCER_CLASS = "otherLoadBalancerClass"
-    """The Service belongs to another load balancer, so the pool address in its status is not announced. If a Gateway
-    owns it, remove [the class](platforms.md#gateways) there.
+    """The Service belongs to another load balancer, so the pool address in its status is not announced.
+
+    If a Gateway owns it, remove [the class](platforms.md#gateways) there.
     """
     CLASS_NOT_SERVED = "classNotServed"
     """The Service's `loadBalancerClass` is not vipring's, and for half a minute no Service of that class has had an
@@ -46,28 +51,32 @@ class OnService(StrEnum):
     another class. Both get the Event, and keep the address.
     """
     FOREIGN_STATUS = "foreignStatus"
-    """[Another controller](trouble.md#otherloadbalancer) [undoes vipring's writes](#undone-writes) to the
-    status or to an annotation.
+    """[Another controller](trouble.md#otherloadbalancer) [undoes vipring's writes](#undone-writes) to the status or to
+    an annotation.
     """
     NODE_ASSIGNED = "nodeAssigned"
-    """A node now announces the Service. After a move, it names former owner and cause. With BGP, one speaker reports
-    how many nodes do. It also mentions an address that [clients may not reach](trouble.md#the-address-does-not-answer).
+    """A node now announces the Service.
+
+    After a move, it names former owner and cause. With BGP, one speaker reports how many nodes do. It also mentions an
+    address that [clients may not reach](trouble.md#the-address-does-not-answer).
     """
     ANNOUNCE_FAILED = "announceFailed"
     """None of the L2Advertisement's `interfaces` is up on the owner, and no other node has taken the address over for 3
     s. Correct the names.
     """
     NOT_ANNOUNCED = "notAnnounced"
-    """An address has been [unannounced](trouble.md#nobody-announces-the-address) for 10 s. New Services get 60 s for a
-    ready endpoint.
+    """An address has been [unannounced](trouble.md#nobody-announces-the-address) for 10 s.
+
+    New Services get 60 s for a ready endpoint.
     """
     NO_BGP_SESSION = "noBgpSession"
     """All sessions that the named node has for the address have been [down](trouble.md#a-bgp-session-stays-down) for 30
     s. Only one speaker posts this, and it knows only its own sessions, so other nodes may still advertise the address.
     """
     NO_SPEAKER = "noSpeaker"
-    """Kubernetes [cannot create or start](trouble.md#no-speaker-starts) any speaker. A cluster without a DaemonSet for
-    speakers gets no such Event.
+    """Kubernetes [cannot create or start](trouble.md#no-speaker-starts) any speaker.
+
+    A cluster without a DaemonSet for speakers gets no such Event.
     """
     FOREIGN_ANSWER = "foreignAnswer"
     """[Another machine](trouble.md#addressconflict) answers for the address, or a node has it on an interface."""

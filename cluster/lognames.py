@@ -28,6 +28,7 @@ class CommonLog(StrEnum):
     """No [address pool](resources.md) is configured yet."""
     WAITING_FOR_POOL = "waitingForPool"
     """An address lost its pool or advertisement, and its [grace period](resources.md#when-a-change-takes-effect) began.
+
     Or a Service waits for the pools to settle.
     """
     STATUS_NOT_WRITTEN = "statusNotWritten"
@@ -41,19 +42,23 @@ class CommonLog(StrEnum):
     SECURE_METRICS_LISTENING = "secureMetricsListening"
     """The [HTTPS port](metrics.md#https-with-a-login) is open."""
     SECURE_METRICS_UNAVAILABLE = "secureMetricsUnavailable"
-    """That port is busy or had a fault and is tried again, or the `--tls-*` flags cannot be met. Everything else works.
+    """That port is busy or had a fault and is tried again, or the `--tls-*` flags cannot be met.
+
+    Everything else works.
     """
     METRICS_CERTIFICATE_LOADED = "metricsCertificateLoaded"
     """The files in `--metrics-cert-dir` are in use."""
     METRICS_CERTIFICATE_REFUSED = "metricsCertificateRefused"
     """The files in `--metrics-cert-dir` cannot be loaded, so the last certificate stays."""
     METRICS_REVIEW_FAILED = "metricsReviewFailed"
-    """The API server did not review a token. Check that it answers, and the [rights](metrics.md#https-with-a-login) of
-    the Pod's account.
+    """The API server did not review a token.
+
+    Check that it answers, and the [rights](metrics.md#https-with-a-login) of the Pod's account.
     """
     EVENTS_LOST = "eventsLost"
-    """Kubernetes Events were dropped. Without `about`, an overloaded speaker missed membership changes and
-    resynchronised.
+    """Kubernetes Events were dropped.
+
+    Without `about`, an overloaded speaker missed membership changes and resynchronised.
     """
     LINES_LOST = "linesLost"
     """Log lines were dropped because nothing read them."""

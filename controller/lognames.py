@@ -19,12 +19,14 @@ class ControllerLog(StrEnum):
     CONFIG_UNUSED = "configUnused"
     """Both resources and [a ConfigMap](configmap.md#when-both-sources-exist) exist. Delete the unused one."""
     API_SERVERS_WRITTEN = "apiServersWritten"
-    """[The API servers' address](api-address.md) now leads to these `servers`. A failed write is an `apiTrouble` of the
-    kind `apiSliceWrites`.
+    """[The API servers' address](api-address.md) now leads to these `servers`.
+
+    A failed write is an `apiTrouble` of the kind `apiSliceWrites`.
     """
     LAST_VALID_NOT_STORED = "lastValidNotStored"
-    """[The record](resources.md#the-stored-pools) cannot be stored, or is too large. If the right is missing, reapply
-    the manifest.
+    """[The record](resources.md#the-stored-pools) cannot be stored, or is too large.
+
+    If the right is missing, reapply the manifest.
     """
     AT_WORK = "atWork"
     """This controller became the leader."""
@@ -33,7 +35,9 @@ class ControllerLog(StrEnum):
     WAITING_FOR_OLD_CONTROLLER = "waitingForOldController"
     """The `pods` know no Lease, and [must end first](operate.md#controllers-without-a-lease)."""
     WRITE_CANCELLED = "writeCancelled"
-    """The Lease was not renewed in time, so the write of `what` was cancelled. It is repeated after the next renewal.
+    """The Lease was not renewed in time, so the write of `what` was cancelled.
+
+    It is repeated after the next renewal.
     """
     LEASE_GIVEN_UP = "leaseGivenUp"
     """The controller released the Lease at shutdown."""

@@ -41,8 +41,11 @@ class EventCounts(msgspec.Struct, frozen=True):
     """The numbers of Kubernetes Events that this process has posted, still has queued, and has dropped."""
 
     posted: int = 0
+    """The Events that were posted."""
     pending: int = 0
+    """The Events that are queued."""
     lost: int = 0
+    """The Events that were dropped."""
 
 
 class ControllerCollector(Collector):

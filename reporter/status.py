@@ -57,11 +57,14 @@ class Obstacle(StrEnum):
 
 
 class ObstacleStatus(msgspec.Struct, frozen=True):
-    """A failed self-check, with its `Obstacle` code and a readable message. Empty `nodes` means all nodes."""
+    """A failed self-check. Its `code` is an `Obstacle`."""
 
     code: str
+    """The obstacle's code."""
     message: str
+    """The obstacle in words."""
     nodes: tuple[str, ...] = ()
+    """The nodes that it concerns. Empty for all."""
 
 
 class Ending(StrEnum):
@@ -78,20 +81,22 @@ class Ending(StrEnum):
 
 
 class ReportStatus(msgspec.Struct, frozen=True):
-    """A node failure that this reporter detected at the time `at`.
-
-    `marked` counts the Pods that either replica marked as not ready. `marked_at` is the time of the first, or empty.
-    `spared` counts the node's other ready endpoints by `Spared` reason. `ending` is an `Ending`, or empty while the
-    failure lasts.
-    """
+    """A node failure that this reporter detected. `spared` is keyed by `Spared`, and `ending` is an `Ending`."""
 
     node: str
+    """The dead node."""
     at: str
+    """When the reporter found it dead."""
     marked: int = 0
+    """The number of Pods that either replica marked as not ready."""
     marked_at: str = ""
+    """When the first was marked, or empty."""
     spared: dict[str, int] = {}
+    """The number of the node's other ready endpoints, [by reason](reporter.md#which-pods-are-marked)."""
     ending: str = ""
+    """[How the report ended](timeline.md#reports). Empty while the failure lasts."""
     ended_at: str = ""
+    """When it ended."""
 
 
 class Spared(StrEnum):
@@ -106,32 +111,38 @@ class Spared(StrEnum):
 
 
 class Oversized(msgspec.Struct, frozen=True):
-    """A Pod (namespace/name) or Namespace that the reporter skips, because it exceeds the limit in `message`."""
+    """A Pod or Namespace that the reporter skips, because it exceeds a limit."""
 
     kind: str
+    """`Pod` or `Namespace`."""
     name: str
+    """Its name, with the namespace for a Pod."""
     message: str
+    """The limit that it exceeds."""
 
 
 class ReporterStatus(msgspec.Struct, frozen=True):
-    """The response to a reporter's `GET /status`.
-
-    `node` is where this replica runs, and `asked` are the nodes whose speakers it polls. `marked` has the Pods
-    (namespace/name) now marked as not ready, by node. `reports` are the last 100 node failures, oldest first.
-    `oversized` has at most 100 entries.
-    """
+    """The response to a reporter's `GET /status`."""
 
     version: str
+    """The reporter's version of vipring."""
     node: str
+    """The node on which this replica runs."""
     ready: bool
+    """Whether it is [ready](#readiness)."""
     now: str
+    """The reporter's clock."""
     obstacles: tuple[ObstacleStatus, ...] = ()
+    """What [keeps it from working](trouble.md#reportercannotwork). Most obstacles are shown only after 10 s."""
     asked: tuple[str, ...] = ()
+    """The nodes whose speakers it follows."""
     marked: dict[str, tuple[str, ...]] = {}
+    """The Pods that have a mark, by node, each with its namespace."""
     reports: tuple[ReportStatus, ...] = ()
+    """Its last 100 [reports](timeline.md#reports), oldest first."""
     oversized: tuple[Oversized, ...] = ()
+    """Up to 100 Pods and namespaces that are [past a limit](reporter.md#large-objects)."""
     undone: dict[str, list[str]] = {}
-    """Names the ConfigMap of marked Pods while another program keeps undoing the writes to it.
-
-    Its form is {"ConfigMap": [name]}.
+    """Under the key `ConfigMap`, the ConfigMap of marked Pods while its
+    [corrections are undone](events.md#undone-writes).
     """

@@ -7,13 +7,15 @@ class AddressLog(StrEnum):
     """The log events about announcing addresses."""
 
     TAKEOVER_WAITS = "takeoverWaits"
-    """`ip` stays with its absent `owner` for now, although `successor` ranks first. `reason` is
-    [`silent`](failover.md#without-the-relay) or [`restarting`](failover.md#a-speaker-is-replaced).
+    """`ip` stays with its absent `owner` for now, although `successor` ranks first.
+
+    `reason` is [`silent`](failover.md#without-the-relay) or [`restarting`](failover.md#a-speaker-is-replaced).
     """
     OWNER_CHANGED = "ownerChanged"
-    """The election chose a different `owner` for `ip` than `previous`. `cause` is
-    [that of the timeline](timeline.md#causes). If the kernel of a restarting owner fell silent, `silent_s` says for how
-    long.
+    """The election chose a different `owner` for `ip` than `previous`.
+
+    `cause` is [that of the timeline](timeline.md#causes). If the kernel of a restarting owner fell silent, `silent_s`
+    says for how long.
     """
     ANNOUNCED = "announced"
     """The node started announcing `ip` on `interface`."""
@@ -42,8 +44,9 @@ class AddressLog(StrEnum):
     LINK_PROVEN = "linkProven"
     """A link passes its check again."""
     LEASE_EXPIRED = "leaseExpired"
-    """The speaker stalled for 1.5 s, so the node [stopped answering](#an-expired-lease) for this many
-    `addresses`. Check its load.
+    """The speaker stalled for 1.5 s, so the node [stopped answering](#an-expired-lease) for this many `addresses`.
+
+    Check its load.
     """
     ANNOUNCING_RESUMED = "announcingResumed"
     """After `leaseExpired`, the node announces this many of those `addresses` again."""
@@ -54,8 +57,9 @@ class AddressLog(StrEnum):
     CONFIG_REMARK = "configRemark"
     """A setting was adjusted or has no effect. `msg` names it."""
     LABEL_INHERITED = "labelInherited"
-    """The exclude label [still applies](../internals/ring.md#the-exclude-label), as under MetalLB. Override this with
-    `--ignore-exclude-lb=always`.
+    """The exclude label [still applies](../internals/ring.md#the-exclude-label), as under MetalLB.
+
+    Override this with `--ignore-exclude-lb=always`.
     """
     LEAVING = "leaving"
     """The speaker started its graceful shutdown."""
@@ -79,17 +83,21 @@ class RingLog(StrEnum):
     MEMBER_ALIVE = "memberAlive"
     """The suspicion of a member was wrong."""
     MEMBER_DEAD = "memberDead"
-    """The speaker in `by` declared a member dead. Its addresses move unless it still answers for them. A speaker that
-    monitored it adds `silent_s`, the time since its last sign of life, and any
-    [`delays` of the detection](timeline.md#slow-moves).
+    """The speaker in `by` declared a member dead.
+
+    Its addresses move unless it still answers for them. A speaker that monitored it adds `silent_s`, the time since its
+    last sign of life, and any [`delays` of the detection](timeline.md#slow-moves).
     """
     MEMBER_UPDATED = "memberUpdated"
-    """A member's metadata changed. `changed` has the new values, such as `"starting":false` when its start is complete.
-    Those keys may differ between releases.
+    """A member's metadata changed.
+
+    `changed` has the new values, such as `"starting":false` when its start is complete. Those keys may differ between
+    releases.
     """
     MEMBER_LIMITED = "memberLimited"
-    """A live member leaves some or all addresses to others. `reason` is `link`, `serviceProxy`, `forwardingOff`,
-    `noDefaultRoute` or `podsUnreachable`.
+    """A live member leaves some or all addresses to others.
+
+    `reason` is `link`, `serviceProxy`, `forwardingOff`, `noDefaultRoute` or `podsUnreachable`.
     """
     MEMBER_RESTORED = "memberRestored"
     """A limited member can announce again."""
@@ -112,8 +120,10 @@ class RingLog(StrEnum):
     VERSION_UNKNOWN = "versionUnknown"
     """A MetalLB image has no version tag. Set `--order` if it predates v0.11."""
     RING_KEYS_CHANGED = "ringKeysChanged"
-    """The accepted keys changed. `keys` counts the secrets, and `incoming` those not yet used for sending. `prefixKeys`
-    says whether [the keys of older speakers](../internals/ring.md#keys) are `used`, only `accepted`, or `rejected`.
+    """The accepted keys changed.
+
+    `keys` counts the secrets, and `incoming` those not yet used for sending. `prefixKeys` says whether
+    [the keys of older speakers](../internals/ring.md#keys) are `used`, only `accepted`, or `rejected`.
     """
     SECRET_UNREADABLE = "secretUnreadable"  # noqa: S105 - no secret
     """The `memberlist` Secret is unusable. The current keys stay active."""
@@ -143,6 +153,7 @@ class BgpLog(StrEnum):
     """A router sent malformed data. The session continues."""
     PEER_PASSWORD_UNKNOWN = "peerPasswordUnknown"  # noqa: S105 - no secret
     """An invalid BGPPeer is left out, because this speaker [cannot get its password](resources.md#invalid-bgp-objects).
+
     Correct the peer.
     """
     READINESS_WAITS_FOR_BGP = "readinessWaitsForBgp"
@@ -163,8 +174,10 @@ class RelayLog(StrEnum):
     """The log events about the relay, and about the node's own faults."""
 
     RELAY_ACTIVE = "relayActive"
-    """[The relay](relay.md) works. `secondChance`, `secondChoice` and `spreading` are each `on`, or `off` with the
-    reason. `tee` lists any IP versions that [use TEE](../decisions/066-tee.md).
+    """[The relay](relay.md) works.
+
+    `secondChance`, `secondChoice` and `spreading` are each `on`, or `off` with the reason. `tee` lists any IP versions
+    that [use TEE](../decisions/066-tee.md).
     """
     RELAY_OFF = "relayOff"
     """`--relay=off` is set."""
@@ -208,18 +221,21 @@ class RelayLog(StrEnum):
     SERVICE_PROXY_RESTORED = "serviceProxyRestored"
     """The node forwards to Services again."""
     NODE_FAULT = "nodeFault"
-    """This node has found [a fault](trouble.md#nodefault) in the IP `version`. `reason` is `forwardingOff`,
-    `noDefaultRoute` or `podsUnreachable`.
+    """This node has found [a fault](trouble.md#nodefault) in the IP `version`.
+
+    `reason` is `forwardingOff`, `noDefaultRoute` or `podsUnreachable`.
     """
     NODE_FAULT_ENDED = "nodeFaultEnded"
     """The fault with this `reason` and IP `version` has ended."""
     RELAY_NEIGHBOUR = "relayNeighbour"
-    """A node became `proven` (relayed probes arrive), `alive` (only pings or Pods answer) or `silent`. Packets are
-    relayed only to `proven` nodes.
+    """A node became `proven` (relayed probes arrive), `alive` (only pings or Pods answer) or `silent`.
+
+    Packets are relayed only to `proven` nodes.
     """
     RELAY_SHORTAGE = "relayShortage"
-    """The node lacks pids, memory or file descriptors, as `error` says. The relay
-    [keeps its working rules](../internals/relay.md#shortages) until it can rewrite them.
+    """The node lacks pids, memory or file descriptors, as `error` says.
+
+    The relay [keeps its working rules](../internals/relay.md#shortages) until it can rewrite them.
     """
     RELAY_SHORTAGE_ENDED = "relayShortageEnded"
     """The relay can rewrite its rules again."""

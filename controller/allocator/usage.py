@@ -13,7 +13,9 @@ class FamilyUsage:
     """Size and use of the addresses of one family in a pool."""
 
     capacity: int
+    """The number of addresses of this family that the pool can hand out."""
     addresses: int
+    """The number of them in use."""
 
 
 @dataclasses.dataclass(frozen=True, slots=True)

@@ -37,21 +37,24 @@ MOST_OF_SERVICE: Final = 8
 
 
 class LostAddress(msgspec.Struct, frozen=True, kw_only=True):
-    """An address that an edit has taken from a Service, or will take at the end of its grace period.
-
-    `edit` is an `EditCode`, and concerns the IPAddressPool `pool`. `lost_ago_s` is null during the grace period.
-    `replacement` is the address that the Service got instead, if any. `remedy` is empty once the loss needs no more
-    attention: the Service has the address again or requests another, or OPEN_S have passed.
-    """
+    """An address that an edit has taken from a Service, or will take at the end of its grace period."""
 
     service: str
+    """The Service's namespace and name."""
     address: str
+    """The IP address."""
     edit: str
+    """`poolDeleted`, `poolInvalid`, `addressRemoved`, `otherPoolRequested` or `serviceExcluded`."""
     pool: str
+    """The IPAddressPool that the edit concerns."""
     edited_ago_s: float
+    """The seconds since the edit."""
     lost_ago_s: float | None = None
+    """The seconds since the loss, or null during the grace period."""
     replacement: str = ""
+    """The address that the Service got instead, if any."""
     remedy: str = ""
+    """The way back. Empty once the Service has the address again or requests another, or after an hour."""
 
 
 @dataclasses.dataclass(slots=True)

@@ -48,17 +48,21 @@ class ServerSlice(Object, frozen=True):
 
 
 class ApiServer(msgspec.Struct, frozen=True):
-    """An API server behind the address. `node` is empty if no Node has the server's address."""
+    """An API server behind the address."""
 
     address: str
+    """The server's own address."""
     node: str = ""
+    """Its node. Empty if no Node has that address."""
 
 
 class ApiServers(msgspec.Struct, frozen=True):
-    """The Service (namespace/name) of the API servers' address, and the servers in its EndpointSlice."""
+    """The Service of the API servers' address, and what it leads to."""
 
     service: str
+    """The Service's namespace and name."""
     servers: tuple[ApiServer, ...] = ()
+    """The servers in its EndpointSlice."""
 
 
 def wanted_slice(service: Service, source: ServerSlice, nodes: Collection[Node]) -> ServerSlice | None:

@@ -77,37 +77,51 @@ class UnannouncedEntry(msgspec.Struct, frozen=True, array_like=True, omit_defaul
 
 
 class Part[T](msgspec.Struct, frozen=True):
-    """Consecutive entries of one journal log, as part of a /journal response. `first` is the first entry's number.
-
-    A full log drops its oldest entries, but is complete after the time `since`. `more` is true if further entries can
-    be fetched.
-    """
+    """Consecutive entries of one journal log, as part of a /journal response."""
 
     first: int
+    """The number of the first entry."""
     since: float
+    """The time after which the log is complete. A full log drops its oldest entries."""
     more: bool
+    """True if further entries can be fetched."""
     entries: T
+    """The entries, each as an array."""
 
 
 class JournalPage(msgspec.Struct, frozen=True, kw_only=True):
-    """One response of /journal.
-
-    `instance` identifies the speaker process. `now` (seconds since its start) and `wall` (Unix time) are the same
-    moment, so that a client can convert times. `joined` is when the speaker joined the ring, and began to observe
-    other nodes. `held` maps the addresses that it announces to their Services. That field is set only if the client
-    cannot derive it, because requested entries about this node's announcements have been dropped. Likewise,
-    `still_unannounced` has the last entry of each unannounced address if requested entries of that log are gone.
-    """
+    """One response of /journal."""
 
     node: str
+    """The speaker's node."""
     instance: str
+    """Identifies the speaker's process."""
     now: float
+    """The seconds since the speaker started. The entries' times are on this clock."""
     wall: float
+    """The same moment in Unix time."""
     joined: float | None = None
+    """When the speaker joined the ring, and began to observe other nodes."""
     held: dict[str, tuple[str, ...]] | None = None
+    """The Services of each address that the speaker announces.
+
+    Set only if requested entries of `claims` have been dropped.
+    """
     claims: Part[list[AddressEntry]] | None = None
+    """The log of the addresses that this node announced and withdrew. It holds 288 KiB."""
     local: Part[list[NodeEntry]] | None = None
+    """The log of this node's BGP sessions, stalls and waits, and of watched members' last signs of life.
+
+    It holds 32 KiB.
+    """
     sightings: Part[list[AddressEntry]] | None = None
+    """The log of other speakers' announcements, and of addresses without an elected owner. It holds 288 KiB."""
     members: Part[list[NodeEntry]] | None = None
+    """The log of membership events. It holds 64 KiB."""
     unannounced: Part[list[UnannouncedEntry]] | None = None
+    """The log of when and why no node announced an address.
+
+    It holds 40 KiB, and is returned only on request, as with `unannounced=0`.
+    """
     still_unannounced: tuple[UnannouncedEntry, ...] | None = None
+    """The last entry of each unannounced address. Set only if requested entries of `unannounced` have been dropped."""

@@ -31,25 +31,30 @@ _MAX_DEAD: Final = 256
 
 
 class Members(msgspec.Struct, frozen=True):
-    """The response of /members: the live and dead ring members, as seen by the speaker on `node`.
-
-    A member that has left gracefully is in neither list. `boot` is an ID that changes when the node reboots.
-    `gateway` is true if this speaker is the only live member and its gateway answers probes.
-    `resets` is true if this speaker is configured to reset connections to a dead node's Pods.
-    `grace_s` is this speaker's --connection-grace-period.
-    `waited_for` are the dead members whose addresses still stay with them (speaker/decide/takeovers.py).
-    `revision` is a checksum of the other fields, by which a long poll detects a change.
-    """
+    """The response of /members: the live and dead ring members, as one speaker sees them."""
 
     node: str
+    """The speaker's node."""
     boot: str
+    """A text that differs after each boot of that node."""
     alive: tuple[str, ...]
+    """The names of the live members."""
     dead: tuple[str, ...]
+    """The names of the dead members. One that has left gracefully is in neither list."""
     gateway: bool
+    """True if the speaker is alone, and its default gateway answers ARP or NDP."""
     revision: str = ""
+    """It changes with any other field.
+
+    `/members?after=REVISION` waits up to 5 s for a change. With `&keepalive=true` it waits up to 30 s, and sends a
+    newline every 5 s.
+    """
     resets: bool = False
+    """True if the speaker is set to [reset connections](reporter.md#open-connections) to marked Pods."""
     grace_s: float = DEFAULT_GRACE_S
+    """The speaker's [grace period](failover.md#open-connections), in seconds."""
     waited_for: tuple[str, ...] = ()
+    """The dead members whose addresses [still stay with them](failover.md#without-the-relay)."""
 
 
 class Liveness:
