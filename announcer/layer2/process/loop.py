@@ -41,7 +41,8 @@ A higher value leaves an interface unused for longer.
 _ROUTES_S = 5.0
 """The interval between reads of the routing table, while routes affect an interface's usability or subnets.
 
-A lower value costs CPU time.
+The routes are polled, because a routing daemon's frequent changes must not wake the responder. A lower value costs CPU
+time.
 """
 _COMMANDS_A_PASS = 4
 """The most reads of the speaker's commands per loop iteration. With a higher value, requests wait longer."""

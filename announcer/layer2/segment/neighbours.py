@@ -1,4 +1,9 @@
-"""Builds the objects that track this node's neighbours, and passes changes of interfaces to them. Sans-IO."""
+"""Builds the objects that track this node's neighbours, and passes changes of interfaces to them. Sans-IO.
+
+Each object owns the state of one subject, such as the members' MACs or the probes of the gateway. A caller takes just
+the objects that it needs, so that its signature shows what it depends on. Mixins were rejected, because every method
+could still change every field.
+"""
 
 from collections.abc import Mapping
 from typing import Final
