@@ -1,6 +1,17 @@
 """Detects that this node has just booted, and that its service proxy or the Pod network is still unverified.
 
-It tells a boot from a speaker's restart, and sends the probes of bootwait.py (docs/decisions/059-boot-wait.md).
+It sends the probes of bootwait.py (docs/internals/failover.md#a-node-boots). A restarted speaker must not wait, because
+a NetworkPolicy may drop every probe. So a speaker ends its wait by sending an ICMP message to 127.0.0.1, which the
+kernel counts until the next boot. A speaker waits only if that count is 0 and the node's uptime is short.
+
+These other ways to tell a boot from a restart were rejected:
+
+* The uptime alone. Every rollout soon after a boot would wait.
+* The counter alone. MetalLB never sets it, so migrations would wait.
+* A file on the node. It needs a writable hostPath.
+* The boot ID in the ring's metadata. Members forget a dead speaker after 30 s.
+* The Pod's age or restart count. A graceful reboot replaces the Pod, as a rollout does.
+* The presence of the relay's rules. They expire, and the relay may be off.
 """
 
 import os

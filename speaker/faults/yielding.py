@@ -2,6 +2,11 @@
 
 It gives an address up only while another node that may announce it is better off (comparison.py). So a fault of all
 nodes moves nothing. An address that has moved stays away while its new owner is no worse off.
+
+The ring's metadata has 512 bytes, of which the given-up prefixes get `prefixes.MAX_BYTES`. If the exact list is longer,
+the node also gives up the addresses that no other node can announce. That costs nothing, because it still wins them.
+If that list is too long as well, a fault of the whole node gives up its whole IP version. A fault of one pool gives up
+only the prefixes that fit.
 """
 
 from collections.abc import Collection, Iterator, Mapping
