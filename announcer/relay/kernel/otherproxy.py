@@ -1,7 +1,7 @@
 """Detects a service proxy that bypasses or replaces kube-proxy: Calico eBPF, Antrea or Cilium. It only reads.
 
 A match turns the relay off, so each test looks for something that the network plugin has only while it proxies
-Services (docs/internals/relay.md).
+Services (docs/internals/relay.md#other-proxies).
 """
 
 import math

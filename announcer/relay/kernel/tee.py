@@ -1,8 +1,11 @@
-"""Relays with the xtables target TEE on a kernel without nft_dup, such as Talos's: docs/decisions/066-tee.md.
+"""Relays with the xtables target TEE on a kernel without nft_dup, such as Talos's.
 
 TEE and `dup` call the same kernel function, but TEE's gateway is a constant. So each neighbour has its own chain, and
 each map of gateways is mirrored by a verdict map. libnftables cannot write TEE, so those chains are written by
-netlink, together with the set elements.
+netlink, together with the set elements. iptables could write TEE too, but it has no maps and would need a rule for each
+address.
+
+Nodes that have nft_dup do not use TEE, because it needs two more modules and has a price (docs/internals/relay.md#tee).
 """
 
 import errno

@@ -1,7 +1,7 @@
 """The nftables rules that refuse new TCP connections to a dead node, so that clients need not time out. Pure.
 
 They cover the node's API server, and its Pods that the reporter has marked as not ready
-(docs/decisions/078-resets.md#refused-syns). They are part of the chain `resetrules.CHAIN`, which packets traverse only
+(docs/internals/relay.md#refused-syns). They are part of the chain `resetrules.CHAIN`, which packets traverse only
 while there are connections to reset or refuse.
 """
 

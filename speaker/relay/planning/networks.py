@@ -1,7 +1,7 @@
 """Decides on which links (interface and IP version) each address is relayed. Pure.
 
 A *secondary network* is an interface on which clients arrive, but on which no Node lists an address. Its packets are
-relayed over a *transit link* on the nodes' own segment: see docs/decisions/065-second-networks.md.
+relayed over a *transit link* on the nodes' own segment: see docs/internals/relay.md#secondary-networks.
 """
 
 from collections.abc import Collection, Mapping

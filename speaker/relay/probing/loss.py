@@ -1,6 +1,6 @@
 """Notices packet loss on the way to a neighbour, so that lost probes are not taken for a failure. Pure.
 
-See docs/decisions/114-lossy-and-frozen-neighbours.md.
+See docs/internals/relay.md#packet-loss.
 """
 
 import math

@@ -1,7 +1,7 @@
 """Counts whether this node reaches enough other nodes to be allowed to reset connections. Pure.
 
 To an isolated node, every other node looks dead. The same holds for a node whose firewall drops the probes, but still
-forwards. See docs/decisions/078-resets.md#the-grace-period.
+forwards. See docs/internals/relay.md#the-majority.
 """
 
 import math

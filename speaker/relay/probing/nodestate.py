@@ -4,6 +4,10 @@ Sans-IO. Probe results, the ring and Kubernetes are the inputs. `NodeRecords._ne
 node, and `NodeRecords._next_phase` decides when a grace period ends. All other parts of the relay act on
 `NodeRecords.results`.
 docs/internals/relay.md#node-states has the diagram, and what the relay does in each state.
+
+If the planner, the resets and the probes each kept their own clock, they would disagree about a node, and each new case
+would need an exception in several of them. So a new rule about nodes becomes a transition here, and this module stays
+one file whatever its length.
 """
 
 import math
@@ -148,7 +152,7 @@ class NodeRecord:
     postponed: dict[str, float] = field(default_factory=dict)
     """The namespaces whose Pods kept answering after the node had stopped, each with the end of its own grace period.
 
-    Such a postponement affects neither the node's state nor another namespace (decision 073).
+    Such a postponement affects neither the node's state nor another namespace (docs/internals/relay.md#tenants).
     """
 
     @property

@@ -2,7 +2,8 @@
 
 A firewall may drop the ring's packets and pings, and still forward. But a namespace controls whether its Pods answer,
 and may even forge endpoints. So each namespace is probed separately, and its results apply only to its own Services
-(decision 073). After a node's reboot, the SYNs also show which of its listed Pods accept connections again.
+(docs/internals/relay.md#tenants). After a node's reboot, the SYNs also show which of its listed Pods accept connections
+again.
 """
 
 import heapq

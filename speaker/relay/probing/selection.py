@@ -1,7 +1,7 @@
 """Which nodes a speaker probes in a large cluster, and what it assumes about the others. Pure.
 
 Probing every node would fill the kernel's neighbour table, and make it broadcast for most probes. So a speaker probes a
-sample and the nodes that its decisions depend on: docs/decisions/099-probes-in-large-clusters.md.
+sample and the nodes that its decisions depend on: docs/internals/relay.md#large-clusters.
 """
 
 from collections import Counter
