@@ -1,7 +1,9 @@
 """Builds the manual as a site with Zensical, into build/docs/site. `make docs` runs it.
 
-The pages are copied in the repository's layout, so the same relative links work in a checkout and on the site.
-A broken link or anchor fails the build. docs/decisions/068-site.md has the reasons.
+The pages are copied in the repository's layout, so the same relative links work in a checkout, on GitHub and on
+the site. A broken link or anchor fails the build.
+
+Material for MkDocs, by Zensical's makers, is not used because it reaches its end of life in May 2027.
 """
 
 import hashlib

@@ -1,6 +1,7 @@
 """Compiles the image's modules without the docstrings and annotations that nothing reads.
 
-They would take about 8 MB in each process. It needs only the standard library.
+They would take about 8 MB in each process, because each annotated function has a second function that computes its
+annotations. Assertions and line numbers stay everywhere. It needs only the standard library.
 """
 
 import ast

@@ -1,7 +1,13 @@
 """Writes the image's root file system: Python, the virtual environment, libnftables and the libraries that these need.
 
 The Dockerfile runs it with a Python that has the base's version and paths. It needs only the standard library,
-and runs no program of the target's platform. docs/decisions/094-only-what-runs.md has the reasons.
+and runs no program of the target's platform. docs/internals/releasing.md#the-image has the reasons.
+
+* Libraries are found in ELF headers, because `ldd` cannot run for another architecture. A library that code loads by
+  name needs an entry in `_LOADED_BY_NAME`.
+* dpkg's database lists exactly the packages of which files remain, so that scanners can name them.
+* Python's distributions keep all their modules, because an update may import any of them. Only the standard library
+  loses unused parts.
 """
 
 import argparse

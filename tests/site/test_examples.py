@@ -73,7 +73,7 @@ ELSEWHERE = {
     },
 }
 """By page and language."""
-SIMULATION, MONITORING = "docs/internals/simulation.md", "docs/guide/monitoring.md"
+SIMULATION, MONITORING = "docs/internals/testing.md", "docs/guide/monitoring.md"
 LARGE_CLUSTERS = "docs/reference/scale.md"
 NO_EXAMPLES = ("text", "mermaid")
 SHELL = ("", "sh", "console")

@@ -1,4 +1,14 @@
-"""Makes a daemon's imports cheap in CPU time and memory (docs/decisions/138-python-3-15.md)."""
+"""Makes a daemon's imports cheap in CPU time and memory.
+
+The libraries' imports become lazy, including those of the standard library, because a daemon uses few of them. That
+saves a few MB in each daemon, and nearly all that it does use is still loaded during its start.
+
+Our own imports are lazy only where they say `lazy`, because a late import could stall a speaker, or fail while the
+node lacks file descriptors. The first scrape, HTTPS request, BGP peer and ConfigMap load such modules.
+
+A library's rare path can still import a module late, and fail in that way, but no failover is known to import one.
+A library may also not work with lazy imports. `truststore` does not, but the daemons never load it.
+"""
 
 import gc
 import sys
