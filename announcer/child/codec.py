@@ -4,7 +4,9 @@ A frame holds messages of one type: the type's number, their count, and one colu
 loops to `struct`, so thousands of messages are cheap. Both ends run the same build, so the layout has no version.
 
 A child parses packets from the network, so its frames are not trusted. Decoding builds only the declared types, and
-takes memory in proportion to the frame's size. `marshal` and `pickle` promise neither.
+takes memory in proportion to the frame's size. `marshal` and `pickle` promise neither. msgspec would add to each
+child's memory, and a child that starts without Python's module `site` may not find it. Handwritten `struct` layouts
+for all messages would take about 540 lines.
 """
 
 import struct

@@ -1,4 +1,14 @@
-"""Keeps a resident process from growing through Python's own caches (docs/decisions/098-python-caches.md)."""
+"""Keeps a resident process from growing through Python's own caches.
+
+While Services keep changing, a process grows steadily although its live objects do not. Python keeps up to 2,000 freed
+tuples of each size up to 20, and 4,096 names in its attribute cache. That is up to 5 MB, and it fills over hours. Only
+a full garbage collection empties the tuples' free lists, and Python starts none while the number of live objects stays
+the same.
+
+The growth is bounded, but neither an operator nor the soak test can tell it from a leak. No change of our code avoids
+it, because every burst of short-lived tuples fills the caches. A collection runs only if the heap has grown, because
+at a fixed interval it would stall an idle speaker for nothing.
+"""
 
 import gc
 import sys

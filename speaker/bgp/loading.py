@@ -1,4 +1,4 @@
-"""Loads the code of BGP and BFD when the configuration first has a peer (decision 095)."""
+"""Loads the code of BGP and BFD when the configuration first has a peer, to save memory until then."""
 
 import sys
 from collections.abc import Callable

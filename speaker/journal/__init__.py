@@ -1,1 +1,4 @@
-"""The journal of what this node announced and observed, for `vipring timeline` (docs/decisions/054-journal.md)."""
+"""The journal of what this node announced and observed, for `vipring timeline`.
+
+docs/internals/commands.md#journals has the design.
+"""

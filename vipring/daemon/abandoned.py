@@ -1,4 +1,8 @@
-"""Cancels an HTTP request when its client disconnects, so that the connection limit also limits requests."""
+"""Cancels an HTTP request when its client disconnects, so that the connection limit also limits requests.
+
+Otherwise a client could pile up waiting requests without a bound. A cap on the waiting requests of each route would not
+do: abandoned requests would fill it, and the reporter would then be refused.
+"""
 
 import anyio
 from starlette.types import ASGIApp, Receive, Scope, Send

@@ -29,7 +29,12 @@ class Goal(NamedTuple):
 
 
 def healthy() -> Goal:
-    """Wait until everything has started, and there is no error or warning."""
+    """Wait until everything has started, and there is no error or warning.
+
+    A node that is off for maintenance is only a note, so plain `status` exits with 0. This wait goes on, or a script
+    would turn to the next node while the last one is still down. It does not wait for a node's connections, because
+    they can last for hours, and scripts use it during a maintenance. `drained` does that for a named node.
+    """
     return Goal(_unhealthy)
 
 
@@ -39,7 +44,12 @@ def drained(node: str) -> Goal:
 
 
 def rotated(fingerprint: str) -> Goal:
-    """Wait until all speakers have read the secret with this fingerprint."""
+    """Wait until all speakers have read the secret with this fingerprint. From then on, a restart is safe.
+
+    The fingerprint must come from the Secret. For a minute or two after a change, no speaker knows of it, so the
+    speakers alone would call the rotation finished before it began. A fingerprint has only 16 bits, so that it cannot
+    confirm a guessed secret. The price is that one rotation in 65,536 keeps it, and the wait then ends too early.
+    """
     return Goal(partial(_unrotated, fingerprint))
 
 

@@ -1,4 +1,15 @@
-"""Keeps the computer's other users out of the web page, whose port on loopback they can all reach."""
+"""Keeps the computer's other users out of the web page, whose port on loopback they can all reach.
+
+The page's path begins with a random key, which is new for each run. These other ways were rejected:
+
+* A cookie. Browsers send it to every port of 127.0.0.1, including another user's server.
+* A key that is kept between runs. An open tab goes on asking after the command has ended, and would give the key to
+  whoever listens on that port next.
+* Checking only the owner of the client's socket. That works only on Linux, and `ssh -L` would admit every user of the
+  other computer.
+* A private file that redirects the browser, instead of the ticket. A browser in a sandbox, such as a snap, may not be
+  allowed to read it.
+"""
 
 import os
 import secrets
@@ -18,8 +29,8 @@ def _token() -> str:
 class Access:
     """The secrets of one run. Each is the first part of a URL's path.
 
-    `key` opens the page. It is not a cookie, because a browser sends cookies to every port of a host. `ticket` leads
-    to the key once. `--open` passes it to the browser, because other users can read a process's arguments.
+    `key` opens the page, and `ticket` leads to the key once. `--open` passes only the ticket to the browser, because
+    other users can read a process's arguments.
     """
 
     key: str = field(default_factory=_token)

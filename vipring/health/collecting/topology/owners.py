@@ -103,7 +103,8 @@ def source_of(meta: ObjectMeta) -> tuple[str, str]:
         return f"the {part} of the Application {name}", chart
     if name := notes.get(RELEASE):
         return f"the values of the release {name}", chart
-    # Argo CD 2 tracks its objects by this label, and `helm template` leaves it too.
+    # Argo CD 2 leaves no other sign on its objects than this label, which `helm template` leaves too. So the forecast
+    # prints no command for any object that has it: a missing command costs less than a failed upgrade.
     if name := labels.get("app.kubernetes.io/instance"):
         return f"the {part} from which {name} is installed", chart
     return ("the values of its chart", chart) if part == "values" else ("", "")
