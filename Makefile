@@ -273,7 +273,7 @@ test-website: setup kube-programs kube-tools node-programs  ## a website behind 
 test-claims: $(STAMP)  ## random faults against claims and timeline (90 min)
 	VIPRING_SCHEDULES=$${VIPRING_SCHEDULES:-10000} VIPRING_STORMS=$${VIPRING_STORMS:-1000} $(BIN)/python -m pytest -s tests/simulation/announcer $(ARGS)
 
-bench: setup kube-programs kube-tools node-programs  ## every figure of the README and docs/figures/ (110 min)
+bench: setup kube-programs kube-tools node-programs  ## every figure of the README and docs/figures/ (2 h)
 	@PYTHON=$(PYTHON) bash tools/setup-tools.sh bench
 	$(BIN)/python -m bench $(ARGS)
 

@@ -1,4 +1,4 @@
-"""`python -m bench`: every figure of the README and docs/figures/, one lab at a time, in about 110 minutes.
+"""`python -m bench`: every figure of the README and docs/figures/, one lab at a time, in about two hours.
 
 Each part is a command of its own, which is printed before it runs. Its results replace those in bench/results/,
 and the pages are written after each part.

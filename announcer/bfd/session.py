@@ -74,7 +74,7 @@ def _reads_final_as_independent(remote: Packet) -> bool:
 
     FRR before 10.1 mistakes the F (Final) bit for the C (Control Plane Independent) bit. So the caller also sets F in
     periodic packets to such a peer. Otherwise FRR would keep a dead node's routes until the BGP hold time expires
-    (docs/decisions/038).
+    (docs/internals/bgp.md#deviations-from-rfc-5880).
     """
     return remote.independent and remote.required_echo_rx_us == _FRR_ECHO_RX_US
 

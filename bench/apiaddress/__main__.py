@@ -2,6 +2,10 @@
 
 All cases share one lab, which needs root, kubectl and keepalived. Exits with 1 if a case breaks a promise.
 
+keepalived has its default timers. It asks /readyz every second with a timeout of 2 s, and gives way after three
+failures. Each address gets four new connections a second, and a request without an answer in 5 s is lost. A time is
+that of the first answer after the last lost request.
+
 examples:
   python -m bench.apiaddress                        everything, in about ten minutes
   python -m bench.apiaddress crash etcd             two cases, in about three minutes

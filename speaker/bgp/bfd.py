@@ -2,7 +2,7 @@
 
 If BFD stops while BGP is up, FRR and BIRD treat that as a failure, and BIRD then refuses the node for a minute. So BFD
 is stopped only after BGP's TCP connection has closed, and a new BGP connection to that router waits until the old BFD
-session has ended (docs/decisions/025).
+session has ended (docs/internals/bgp.md#ending-bfd).
 """
 
 import dataclasses

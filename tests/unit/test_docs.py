@@ -41,14 +41,12 @@ def navigation(entry: str | list | dict) -> list[str]:
 
 def test_the_navigation_of_the_site_has_every_page_once() -> None:
     listed = navigation(tomllib.loads((ROOT / "zensical.toml").read_text())["project"]["nav"])
-    index = links(DOCS / "decisions" / "README.md")
-    decisions = [f"docs/decisions/{link}" for link in index if "/" not in link]
-    assert sorted([*listed, *decisions]) == sorted(map(name, PAGES))
+    assert sorted(listed) == sorted(map(name, PAGES))
 
 
 def test_no_page_lies_beside_the_parts_of_the_manual() -> None:
     parts = {page.relative_to(DOCS).parts[0] for page in DOCS.rglob("*.md")}
-    assert parts == {"guide", "reference", "figures", "internals", "decisions"}
+    assert parts == {"guide", "reference", "figures", "internals"}
 
 
 @pytest.mark.parametrize("page", REFERENCE, ids=name)
@@ -123,7 +121,7 @@ def test_no_diagram_is_cut_off() -> None:
 
 
 def test_states_and_reasons_of_a_claim_are_explained() -> None:
-    page = (INTERNALS / "claims.md").read_text()
+    page = (INTERNALS / "layer2.md").read_text()
     tables = page.partition("## States")[2].partition("## When silence")[0]
     first = re.findall(r"^\| `?(\w+)`? \|", tables, re.MULTILINE)
     words = [reason.name.title().replace("_", "") for reason in Reason]

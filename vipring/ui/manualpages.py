@@ -112,8 +112,7 @@ def _contents(files: Mapping[str, Path]) -> str:
         pages = sorted(name for name in files if name.startswith(folder) and name.endswith(".md"))
         ordered = dict.fromkeys([index, *(folder + link for link in links), *pages])
         lines += [f"## {heading}", *(entry(name) for name in ordered if name in pages)]
-    others = (*_OTHER_PAGES, f"{CONTENTS}decisions/README.md")
-    return "\n".join([*lines, "## Further pages", *(entry(name) for name in others if name in files)])
+    return "\n".join([*lines, "## Further pages", *(entry(name) for name in _OTHER_PAGES if name in files)])
 
 
 def _document(name: str, text: str, files: Container[str], back: str) -> str:

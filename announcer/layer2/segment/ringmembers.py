@@ -10,8 +10,8 @@ from announcer.layer2.wire.frame import Network
 MANY: Final = 32
 """The number of other members from which a cluster counts as large, and speakers limit their ARP/NDP traffic.
 
-For example, they then stagger their replies to a new member, and routinely probe only a few peers (decisions 101 and
-102).
+For example, they then stagger their replies to a new member, and routinely probe only a few peers
+(docs/internals/ring.md#the-responder).
 """
 
 

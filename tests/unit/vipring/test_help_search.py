@@ -9,7 +9,7 @@ from vipring import manual
 from vipring.cli import app
 
 PAGES = {
-    "decisions/001-pools.md": "# 001: Pools are stored\n\n## Filters\n\nA path filter.\n",
+    "internals/pools.md": "# Pools are stored\n\n## Filters\n\nA path filter.\n",
     "guide/services.md": "# Services\n\nFilter by [path](hidden.md).\n\n## Add a pool\n\nA path-filter. Wi-Fi.\n",
     "reference/bgp.md": (
         "# BGP\n\n## AS path prepending\n\n## A pool (for DNS)\n\n```\n# a pool in code\n```\n\n## DNAT\n"
@@ -58,7 +58,7 @@ def test_the_text_is_searched_with_users_pages_and_whole_phrases_first():
     assert [heading.topic for heading in manual.search("path filter")] == [
         "guide/services.md#add-a-pool",
         "guide/services.md",
-        "decisions/001-pools.md#filters",
+        "internals/pools.md#filters",
     ]
 
 
@@ -83,8 +83,8 @@ def test_several_matches_are_listed_with_the_guide_and_the_findings_first(word):
         "  vipring help reference/trouble.md#unknownpool",
         "A pool (for DNS)",
         "  vipring help reference/bgp.md#a-pool-for-dns",
-        "001: Pools are stored",
-        "  vipring help decisions/001-pools.md",
+        "Pools are stored",
+        "  vipring help internals/pools.md",
     ]
 
 

@@ -48,7 +48,7 @@ def test_every_link_of_a_page_is_kept_and_leads_to_its_section(name):
 def test_the_contents_have_every_page_and_begin_with_the_guide():
     _, _, *listed = links(CONTENTS)
     assert listed[:2] == ["docs/guide/README.md", "docs/guide/how-it-works.md"]
-    pages = {CONTENTS + name for name in manual.pages() if not name.startswith("decisions/")}
+    pages = {CONTENTS + name for name in manual.pages()}
     assert {*pages, "CHANGELOG.md", "SECURITY.md", "manifests/chart/README.md"} <= set(listed)
 
 
