@@ -12,32 +12,40 @@ from vipring.forecast.paths import Key, Paths
 
 
 class Count(msgspec.Struct, frozen=True):
-    """The number of sites and Services that can be down for over 10 s, and of others whose outage is unknown."""
+    """What one node's death takes down."""
 
     down: int
+    """The number of sites and Services that can be down for over 10 s."""
     unknown: int
+    """The number of others, whose outage is unknown."""
 
 
 class Death(msgspec.Struct, frozen=True):
-    """The counts for one node's death. `after_step` assumes vipring and the best step, or is None if no step helps."""
+    """The counts for one node's death."""
 
     node: str
+    """The node that dies."""
     today: Count
+    """The counts with the load balancer that runs now."""
     with_vipring: Count | None
+    """The counts after a move to vipring. It is null unless MetalLB runs."""
     after_step: Count | None
+    """The counts with vipring and the best step, or null if no step helps."""
 
 
 class Cause(msgspec.Struct, frozen=True):
-    """The names of the rows that the death of `node` takes down for one reason.
-
-    The rest is copied from their `Risk`.
-    """
+    """The rows that one node's death takes down for one reason."""
 
     node: str
+    """That node."""
     cause: str
+    """The code of the [cause](#the-causes)."""
     through: str
+    """As in `rows[].today`."""
     volume: bool
+    """As in `rows[].today`."""
     rows: list[str]
+    """The names of the rows."""
 
 
 def ranked_steps(today: Paths, vipring: Paths, nodes: AbstractSet[str]) -> dict[Step, Step]:
