@@ -161,7 +161,10 @@ def sites(replicas: int) -> list[Object]:
 def game(node: str, address: str) -> list[Object]:
     """GAME with its Pod on a node. Its Service has the default traffic policy."""
     pod = _with_files(_server([PYTHON, "/conf/backend.py"], {}), GAME)
-    pod["containers"][0]["readinessProbe"] = {"tcpSocket": {"port": backend.LINE_PORT}, "periodSeconds": 2}
+    pod["containers"][0] |= {
+        "env": [{"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],
+        "readinessProbe": {"tcpSocket": {"port": backend.LINE_PORT}, "periodSeconds": 2},
+    }
     pod["securityContext"]["sysctls"] = [{"name": "net.ipv4.ip_unprivileged_port_start", "value": "0"}]
     balancer = load_balancer(GAME, GAME, backend.LINE_PORT, address, CLUSTER)
     balancer["spec"]["ports"][0] |= {"name": GAME, "protocol": "UDP"}
