@@ -16,6 +16,8 @@ def of_attributes(owner: type | ModuleType) -> dict[str, str]:
                 ast.Expr(ast.Constant(str(text))),
             ):
                 found[name] = inspect.cleandoc(text)
+            case _:
+                pass
     return found
 
 
