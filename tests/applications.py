@@ -6,7 +6,7 @@ from ipaddress import IPv4Address
 
 from msgspec.structs import replace
 
-from speaker.status import RelayPartStatus
+from speaker.relaystatus import RelayPartStatus
 from tests.clusterapi import BALLAST
 from tests.clusters import ROUTER, Cluster
 

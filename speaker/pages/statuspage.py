@@ -24,8 +24,17 @@ from speaker.pages.statusparts import (
     with_neighbours,
 )
 from speaker.readiness import sentence
+from speaker.relaystatus import SpreadStatus, UnprotectedStatus
 from speaker.ring.memberfaults import FaultKind, lost_faults
 from speaker.ring.secret import SecretKeeper
+from speaker.ringstatus import (
+    DoubtStatus,
+    FailoverStatus,
+    MemberStatus,
+    OutsiderStatus,
+    RingStatus,
+    SecretStatus,
+)
 from speaker.state import SpeakerState
 from speaker.status import (
     BRIEF,
@@ -33,18 +42,10 @@ from speaker.status import (
     AddressStatus,
     ApiStatus,
     ConfigStatus,
-    DoubtStatus,
-    FailoverStatus,
-    MemberStatus,
-    OutsiderStatus,
     ResponderStatus,
-    RingStatus,
     RouteStatus,
-    SecretStatus,
     ServiceDiagnosis,
     SpeakerStatus,
-    SpreadStatus,
-    UnprotectedStatus,
     VipStatus,
     briefly,
 )

@@ -9,16 +9,8 @@ from cluster.address import Address
 from speaker.decide.anycast import Alike
 from speaker.decide.diagnosis import Diagnosis
 from speaker.decide.queries import DecisionState
-from speaker.status import (
-    RANKED,
-    AddressStatus,
-    RelayStatus,
-    RouteStatus,
-    ServiceDiagnosis,
-    SpreadStatus,
-    VipStatus,
-    WireStatus,
-)
+from speaker.relaystatus import RelayStatus, SpreadStatus
+from speaker.status import RANKED, AddressStatus, RouteStatus, ServiceDiagnosis, VipStatus, WireStatus
 
 
 def route_status(address: Address, decider: DecisionState, wires: Sequence[WireStatus]) -> RouteStatus | None:

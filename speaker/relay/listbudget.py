@@ -11,7 +11,7 @@ import re
 from collections.abc import Collection
 from typing import Final
 
-from speaker.status import BudgetReason
+from speaker.relaystatus import BudgetReason
 
 CORRECTED: Final = {(1, 33): 11, (1, 34): 7, (1, 35): 4}
 """For each Kubernetes minor release, the first patch release whose kube-proxy no longer reads all set elements.

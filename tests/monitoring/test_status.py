@@ -6,17 +6,9 @@ import pytest
 
 from controller.status import PoolStatus
 from reporter.status import Obstacle, ObstacleStatus
+from speaker.relaystatus import Gap, UnprotectedStatus
 from speaker.ring.unreachable import ANOTHER_SECRET
-from speaker.status import (
-    KUBE_PROXY_LOST,
-    BfdFault,
-    FaultStatus,
-    Gap,
-    ServiceDiagnosis,
-    UnprotectedStatus,
-    Unready,
-    WaitStatus,
-)
+from speaker.status import KUBE_PROXY_LOST, BfdFault, FaultStatus, ServiceDiagnosis, Unready, WaitStatus
 from tests.monitoring.cases import CASES
 from tests.monitoring.files import RULES
 from tests.unit.vipring.health.changes import (

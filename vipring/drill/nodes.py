@@ -12,7 +12,8 @@ import anyio
 
 from cluster.objects import Node
 from cluster.text import few
-from speaker.status import RingStatus, SpeakerStatus
+from speaker.ringstatus import RingStatus
+from speaker.status import SpeakerStatus
 from vipring.drill.client import Client
 from vipring.drill.cluster import Cluster
 from vipring.drill.errors import DrillError

@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable, Iterator
 from cluster.address import Address
 from speaker.relay.core import RelayCore, SecondaryNetwork
 from speaker.relay.probing.verdicts import ProbedNeighbour, State
-from speaker.status import Gap, UnprotectedStatus
+from speaker.relaystatus import Gap, UnprotectedStatus
 
 
 class Gaps:

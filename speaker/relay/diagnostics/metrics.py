@@ -7,7 +7,7 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 
 from announcer.relay.messages import Counters
 from speaker.relay.probing.verdicts import State
-from speaker.status import ClientListStatus, RelayStatus
+from speaker.relaystatus import ClientListStatus, RelayStatus
 
 
 def relay_metrics(status: RelayStatus, counters: Counters, resets: Mapping[str, int]) -> Iterator[Metric]:

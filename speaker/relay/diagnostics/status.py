@@ -5,7 +5,7 @@ from collections.abc import Collection
 from announcer.relay.messages import MAX_MAPS, ClientListUsage
 from cluster.address import Address
 from speaker.relay.core import RelayCore
-from speaker.status import ClientListStatus, RelayAddressStatus, RelayNeighbourStatus
+from speaker.relaystatus import ClientListStatus, RelayAddressStatus, RelayNeighbourStatus
 
 
 def of_shares(

@@ -13,7 +13,7 @@ from speaker.journal.causes import Cause
 from speaker.journal.failovers import APART_S, CUT_OFF_S, WINDOW_S, Failovers
 from speaker.pages.metrics import registry
 from speaker.pages.statuspage import ring_status
-from speaker.status import FailoverStatus
+from speaker.ringstatus import FailoverStatus
 from tests.unit.speaker.builders import VIP, node, our_meta, pod, view
 from tests.unit.speaker.stage import Stage
 

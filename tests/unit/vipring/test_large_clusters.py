@@ -14,7 +14,8 @@ from rich.console import Console
 from cluster.objects import ObjectMeta
 from speaker.journal.entries import JournalPage
 from speaker.relay.probing.selection import ALL_UP_TO
-from speaker.status import TABLE, RelayAddressStatus, RelayPart, RelayPartStatus, RelayStatus, RouteStatus
+from speaker.relaystatus import RelayAddressStatus, RelayPart, RelayPartStatus, RelayStatus
+from speaker.status import TABLE, RouteStatus
 from tests.clusterapi import served
 from tests.clusters import Cluster, snapshot
 from tests.simulation.controller.clock import run_virtually

@@ -8,7 +8,8 @@ import msgspec
 import pytest
 from rich.console import Console
 
-from speaker.status import MemberStatus, OutsiderStatus, RingStatus, ServiceDiagnosis, SpeakerStatus
+from speaker.ringstatus import MemberStatus, OutsiderStatus, RingStatus
+from speaker.status import ServiceDiagnosis, SpeakerStatus
 from tests.clusters import Cluster
 from tests.unit.vipring.query import logs
 from tests.unit.vipring.query.answers import line

@@ -18,7 +18,7 @@ from speaker.bgp.metrics import bfd_metrics, bgp_metrics
 from speaker.layer2.metrics import layer2_metrics
 from speaker.pages.metrics import SpeakerCollector
 from speaker.relay.diagnostics.metrics import relay_metrics
-from speaker.status import RelayStatus
+from speaker.relaystatus import RelayStatus
 from tools.generate.chart import SourceError
 from tools.generate.tables import table
 from vipring.daemon.https import SecureMetrics

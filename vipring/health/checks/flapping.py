@@ -6,7 +6,7 @@ from typing import Final
 from cluster.annotations import MAINTENANCE_LABEL
 from speaker.journal.causes import Cause
 from speaker.journal.failovers import FLAPPING, WINDOW_S
-from speaker.status import FailoverStatus
+from speaker.ringstatus import FailoverStatus
 from vipring.health.catalog import Finding, finding
 from vipring.health.snapshot import Snapshot
 from vipring.health.wording.words import named

@@ -6,7 +6,7 @@ from typing import Final
 
 from cluster.text import few
 from gossip.diagnostics import PathQuality
-from speaker.status import RingStatus
+from speaker.ringstatus import RingStatus
 from vipring.health.catalog import Finding
 from vipring.health.snapshot import Snapshot
 from vipring.health.wording.words import of_nodes

@@ -5,7 +5,8 @@ from itertools import product
 from typing import Final
 
 from cluster.text import few
-from speaker.status import RelayPart, RelayPartStatus, RelayStatus, SpeakerStatus, SpreadStatus
+from speaker.relaystatus import RelayPart, RelayPartStatus, RelayStatus, SpreadStatus
+from speaker.status import SpeakerStatus
 from vipring.kube.scale import is_large
 from vipring.tables import shares_line
 

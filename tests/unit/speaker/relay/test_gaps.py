@@ -6,7 +6,7 @@ from announcer.relay.probes import Kind
 from announcer.relay.segments import LocalSegment
 from speaker.relay.diagnostics.gaps import Gaps
 from speaker.relay.diagnostics.status import of_address
-from speaker.status import Gap, UnprotectedStatus
+from speaker.relaystatus import Gap, UnprotectedStatus
 from tests.unit.speaker.relay.common import VIP, started, to
 from tests.unit.speaker.relay.simulated import Cluster
 

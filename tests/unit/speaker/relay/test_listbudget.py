@@ -10,7 +10,7 @@ from announcer.relay.messages import FULL_LIST_SIZE, ClientListSize
 from speaker.relay.listbudget import KEPT_THROUGH, ListBudget
 from speaker.relay.planning.clientlists import BUDGET, ClientLists
 from speaker.relay.proxyversion import ProxyVersion, read_version
-from speaker.status import BudgetReason
+from speaker.relaystatus import BudgetReason
 
 SLOW = BudgetReason.SLOW_VERSION
 UNKNOWN = BudgetReason.UNKNOWN_VERSION

@@ -6,7 +6,7 @@ from announcer.relay.messages import ConnectionsReset, Counters
 from speaker.relay.diagnostics.logevents import resets_line
 from speaker.relay.diagnostics.metrics import relay_metrics
 from speaker.relay.resetting.resetcounts import ResetCounts, ResetKind, Withheld
-from speaker.status import RelayStatus
+from speaker.relaystatus import RelayStatus
 
 ORDER = 1, bytes([198, 18, 0, 3]), 0
 

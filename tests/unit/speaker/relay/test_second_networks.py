@@ -12,7 +12,7 @@ from speaker.relay.diagnostics.status import of_address
 from speaker.relay.probing import pathproofs
 from speaker.relay.probing.nodeprobes import STEADY_S
 from speaker.relay.topology import Link
-from speaker.status import Gap, UnprotectedStatus
+from speaker.relaystatus import Gap, UnprotectedStatus
 from tests.resources import config, l2, peer, pool
 from tests.unit.speaker.relay.common import ALL, ROUTED, commits, to
 from tests.unit.speaker.relay.common import VIP as ON_ETH0

@@ -2,7 +2,7 @@
 
 from announcer.relay.messages import Available, Reason, Unavailable
 from speaker.relay.availability import Availability
-from speaker.status import RelayStatus
+from speaker.relaystatus import RelayStatus
 from tests.clusters import snapshot
 from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import diagnosis, says

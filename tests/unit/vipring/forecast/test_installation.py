@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from speaker.status import RelayNeighbourStatus, RelayPartStatus, RelayStatus
+from speaker.relaystatus import RelayNeighbourStatus, RelayPartStatus, RelayStatus
 from tests.clusters import Cluster
 from vipring.forecast.installation import planned, running
 from vipring.health.snapshot import Speaker

@@ -3,15 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from speaker.status import (
-    KUBE_PROXY,
-    KUBE_PROXY_LOST,
-    POD_NETWORK,
-    SERVICE_PROXY,
-    ApiStatus,
-    RelayStatus,
-    WaitStatus,
-)
+from speaker.relaystatus import RelayStatus
+from speaker.status import KUBE_PROXY, KUBE_PROXY_LOST, POD_NETWORK, SERVICE_PROXY, ApiStatus, WaitStatus
 from tests.clusters import Cluster
 from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import findings

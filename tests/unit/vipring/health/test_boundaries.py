@@ -4,7 +4,8 @@ import pytest
 
 from controller.allocator.usage import FamilyUsage
 from controller.status import PoolStatus
-from speaker.status import ApiStatus, MemberStatus, ServiceDiagnosis, Unready
+from speaker.ringstatus import MemberStatus
+from speaker.status import ApiStatus, ServiceDiagnosis, Unready
 from tests.edits import GONE, edited, plus
 from tests.unit.vipring.health.changes import (
     MAIL,

@@ -2,7 +2,8 @@
 
 import pytest
 
-from speaker.status import ServiceDiagnosis, SpreadStatus
+from speaker.relaystatus import SpreadStatus
+from speaker.status import ServiceDiagnosis
 from tests.clusters import snapshot
 from tests.edits import edited
 from tests.unit.vipring.health.changes import (

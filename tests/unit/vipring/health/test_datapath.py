@@ -4,7 +4,7 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from speaker.status import SpreadStatus
+from speaker.relaystatus import SpreadStatus
 from tests.clusters import snapshot
 from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import diagnosis, findings

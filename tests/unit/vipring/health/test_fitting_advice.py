@@ -4,7 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.errors import ApiFault
-from speaker.status import ApiStatus, Gap, UnprotectedStatus, Unready
+from speaker.relaystatus import Gap, UnprotectedStatus
+from speaker.status import ApiStatus, Unready
 from tests.edits import edited
 from tests.recorded import recorded
 from tests.unit.vipring.health.changes import WEB, A, cluster, leader, service, shop, status, unready

@@ -7,7 +7,8 @@ import pytest
 from msgspec.structs import replace
 
 from cluster.remedies.allocation import Allocation
-from speaker.status import BfdFault, ConfigStatus, RelayPart, RelayPartStatus, RelayStatus, Unready
+from speaker.relaystatus import RelayPart, RelayPartStatus, RelayStatus
+from speaker.status import BfdFault, ConfigStatus, Unready
 from tests.clusters import ROUTER, snapshot
 from tests.unit.vipring.forecast.world import DIRECT, FRONT, World
 from tests.unit.vipring.health.changes import (

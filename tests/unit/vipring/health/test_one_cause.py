@@ -4,7 +4,8 @@ import pytest
 
 from reporter.status import Obstacle, ObstacleStatus
 from speaker.ring.unreachable import ANOTHER_SECRET
-from speaker.status import OutsiderStatus, SecretStatus, Unready
+from speaker.ringstatus import OutsiderStatus, SecretStatus
+from speaker.status import Unready
 from tests.unit.vipring.health.changes import (
     MAIL,
     WEB,

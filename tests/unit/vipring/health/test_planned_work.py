@@ -2,7 +2,8 @@
 
 import pytest
 
-from speaker.status import ApiStatus, ConfigStatus, SecretStatus, Unready
+from speaker.ringstatus import SecretStatus
+from speaker.status import ApiStatus, ConfigStatus, Unready
 from tests.clusters import snapshot
 from tests.edits import edited
 from tests.recorded import recorded

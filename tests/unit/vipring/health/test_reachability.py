@@ -6,7 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from speaker.ring.unreachable import Reachability
-from speaker.status import ClaimStatus, MemberStatus, OutsiderStatus
+from speaker.ringstatus import MemberStatus, OutsiderStatus
+from speaker.status import ClaimStatus
 from tests.clusters import Cluster
 from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import findings, says

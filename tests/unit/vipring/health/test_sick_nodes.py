@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from speaker.status import RelayNeighbourStatus, RelayStatus
+from speaker.relaystatus import RelayNeighbourStatus, RelayStatus
 from tests.clusters import snapshot
 from tests.recorded import recorded
 from tests.unit.vipring.health.snapshots import each_of, findings, says, speaker, told

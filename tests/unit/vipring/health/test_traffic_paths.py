@@ -2,7 +2,7 @@
 
 import pytest
 
-from speaker.status import Gap, RelayNeighbourStatus, SpreadStatus, UnprotectedStatus
+from speaker.relaystatus import Gap, RelayNeighbourStatus, SpreadStatus, UnprotectedStatus
 from tests.unit.vipring.health.changes import (
     MAIL,
     NO_TABLE,

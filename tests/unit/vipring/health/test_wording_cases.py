@@ -4,17 +4,14 @@ from ipaddress import ip_network
 
 import pytest
 
-from speaker.status import (
-    ClaimStatus,
+from speaker.relaystatus import (
     RelayAddressStatus,
     RelayNeighbourStatus,
     RelayPartStatus,
     RelayStatus,
-    RouteStatus,
-    ServiceDiagnosis,
     SpreadStatus,
-    VipStatus,
 )
+from speaker.status import ClaimStatus, RouteStatus, ServiceDiagnosis, VipStatus
 from tests.clusters import Cluster
 from tests.edits import edited
 from tests.recorded import record

@@ -3,7 +3,8 @@
 import pytest
 from msgspec.structs import replace
 
-from speaker.status import PeerRoute, RelayAddressStatus, RelayNeighbourStatus, RouteStatus, ServiceDiagnosis
+from speaker.relaystatus import RelayAddressStatus, RelayNeighbourStatus
+from speaker.status import PeerRoute, RouteStatus, ServiceDiagnosis
 from tests.clusters import ROUTER, Cluster, snapshot
 from vipring.health.overview import overview
 from vipring.history.model import AddressHistory, Gap, MemberEvent, Period, Timeline
