@@ -1,5 +1,5 @@
 # The image of all processes. Entry point: vipring; the manifests pass "speaker …", "controller …" or "reporter …".
-# Only the stage `build` runs programs, and those are the host's. So no platform needs emulation (docs/decisions/094-only-what-runs.md#the-build).
+# Only the stage `build` runs programs, and those are the host's. So no platform needs emulation (docs/internals/releasing.md#the-build).
 # The build refuses a libnftables that is newer than 1.1.1, because its sets crash the nft of kube-proxy.
 # So read docs/internals/releasing.md#a-newer-base before you replace bookworm.
 ARG BASE=python:3.15-slim-bookworm
@@ -33,7 +33,7 @@ RUN --mount=type=bind,from=base,target=/base \
  && target="-o APT::Architecture=$TARGETARCH -o APT::Architectures=$TARGETARCH -o Dir::State::status=/base/var/lib/dpkg/status" \
  && apt-get $target update -qq \
  && apt-get $target install -y -qq --no-install-recommends --download-only -o Debug::NoLocking=1 -o Dir::Cache::archives=/debs libnftables1; }
-# The image gets only what runs (docs/decisions/094-only-what-runs.md). Bytecode without column tables takes less memory.
+# The image gets only what runs (docs/internals/releasing.md#the-image). Bytecode without column tables takes less memory.
 # The loop shows that the commands load from these files alone.
 RUN --mount=type=bind,from=base,target=/base \
     PYTHONNODEBUGRANGES=1 python -m tools.image_root --base /base --debs /debs --venv /venv /image \

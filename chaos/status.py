@@ -28,7 +28,7 @@ class Ring(msgspec.Struct, frozen=True):
 
 
 class Claim(msgspec.Struct, frozen=True):
-    """Where one speaker's claim for an address stands, and which member holds it (docs/internals/claims.md)."""
+    """Where one speaker's claim for an address stands, and which member holds it (docs/internals/layer2.md#claims)."""
 
     state: str
     reason: str = ""

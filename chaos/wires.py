@@ -16,7 +16,7 @@ Program = Sequence[tuple[int, int, int, int]]
 """A filter in classic BPF: code, jump if true, jump if false, operand."""
 
 MARK_BYTES: Final = 18
-"""What members add to their frames (docs/internals/claims-wire.md): in the padding of ARP, in an option of NDP."""
+"""What members add to their frames, in ARP's padding or an option of NDP (docs/internals/layer2.md#frame-format)."""
 QUESTION: Final = 1
 OFFER: Final = 5
 _MAGIC: Final = b"vr"

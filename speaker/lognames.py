@@ -24,7 +24,7 @@ class AddressLog(StrEnum):
     SERVICE_WITHDRAWN = "serviceWithdrawn"
     """The node stopped announcing a Service."""
     CLAIM_CHANGED = "claimChanged"
-    """An address changed [state](../internals/claims.md#states) on this node. For warnings, run `vipring explain`."""
+    """An address changed [state](../internals/layer2.md#states) on this node. For warnings, run `vipring explain`."""
     FOREIGN_ANSWER = "foreignAnswer"
     """An [address conflict](trouble.md#addressconflict) began."""
     FOREIGN_ANSWER_OVER = "foreignAnswerOver"
@@ -177,7 +177,7 @@ class RelayLog(StrEnum):
     """[The relay](relay.md) works.
 
     `secondChance`, `secondChoice` and `spreading` are each `on`, or `off` with the reason. `tee` lists any IP versions
-    that [use TEE](../decisions/066-tee.md).
+    that [use TEE](../internals/relay.md#tee).
     """
     RELAY_OFF = "relayOff"
     """`--relay=off` is set."""
@@ -189,13 +189,13 @@ class RelayLog(StrEnum):
     """The wait for kube-proxy has ended without it."""
     WAITING_FOR_SERVICE_PROXY = "waitingForServiceProxy"
     """After a boot, the speaker waits for
-    [any service proxy](../internals/failover-handover.md#the-wait-for-a-service-proxy).
+    [any service proxy](../internals/failover.md#the-wait-for-a-service-proxy).
     """
     SERVICE_PROXY_MISSING = "serviceProxyMissing"
     """The wait for a service proxy has ended without one."""
     WAITING_FOR_POD_NETWORK = "waitingForPodNetwork"
     """After a boot, the speaker waits for
-    [other nodes' Pods, or its own from before the boot](../internals/failover-handover.md#a-node-boots).
+    [other nodes' Pods, or its own from before the boot](../internals/failover.md#a-node-boots).
     """
     POD_NETWORK_UNREACHABLE = "podNetworkUnreachable"
     """The wait for the Pod network has ended without success."""
@@ -217,7 +217,7 @@ class RelayLog(StrEnum):
     LOSS_YIELD_ENDED = "lossYieldEnded"
     """The node takes its addresses back after packet loss."""
     KUBE_PROXY_LOST = "kubeProxyLost"
-    """The node [has lost kube-proxy's rules](../internals/failover-cases.md#kube-proxys-rules-are-lost)."""
+    """The node [has lost kube-proxy's rules](../internals/failover.md#kube-proxys-rules-are-lost)."""
     SERVICE_PROXY_RESTORED = "serviceProxyRestored"
     """The node forwards to Services again."""
     NODE_FAULT = "nodeFault"

@@ -108,7 +108,7 @@ class RelayStatus(msgspec.Struct, frozen=True):
     `KubeProxyIPVS`, `CiliumReplacement`, `AntreaProxyAll`, `CalicoEBPF` or `BondBalanceALB`.
     """
     tee_versions: tuple[int, ...] = ()
-    """The IP versions, 4 and 6, that are [relayed with TEE](../decisions/066-tee.md) because the kernel lacks
+    """The IP versions, 4 and 6, that are [relayed with TEE](../internals/relay.md#tee) because the kernel lacks
     `nft_dup`.
     """
     parts: dict[str, RelayPartStatus] = {}

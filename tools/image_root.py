@@ -60,7 +60,7 @@ _LOADED_BY_NAME: Final = ("libnftables.so.1", "libgcc_s.so.1")
 """The relay loads the first. glibc loads the second when a thread exits."""
 
 _CRASHING_LIBNFTABLES: Final = (1, 1, 2)
-"""From this version on, the library writes sets that crash older `nft` programs (docs/decisions/049-relay.md)."""
+"""From this version on, the library writes sets that crash older `nft` programs (docs/internals/relay.md#nftables)."""
 
 _LIBRARY_PATH: Final = re.compile(r"(/usr(/local)?)?/lib(/[^/]+-linux-gnu)?/[^/]+|/venv/.*\.libs/[^/]+")
 _WRITTEN: Final = {

@@ -1,6 +1,6 @@
 """Updates the metrics for answered ARP and NDP requests in batches, so that replies are not delayed. Sans-IO.
 
-See decision 009.
+See docs/internals/layer2.md#replies-come-first.
 """
 
 from announcer.layer2.counts import Counts
@@ -11,7 +11,7 @@ from announcer.layer2.unsigned import UnsignedFrames
 from announcer.layer2.wire.frame import DropReason, Said
 
 SETTLE_S = 0.1
-"""How long the metrics update for an answered ARP or NDP request may wait, to keep replies fast (decision 009).
+"""How long the metrics update for an answered ARP or NDP request may wait, to keep replies fast.
 
 A lower value wakes the process more often. A higher one makes the metrics lag.
 """

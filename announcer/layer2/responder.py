@@ -90,7 +90,7 @@ LEASE_S = 1.5
 """How long the responder keeps answering without a renewal. The speaker renews about five times in that time.
 With a lower value, a busy speaker loses its addresses. With a higher one, a hung speaker keeps them for longer."""
 GAP_S = 0.25
-"""If this process does not run for longer than this, it has stalled (decision 010).
+"""If this process does not run for longer than this, it has stalled (docs/internals/layer2.md#fencing).
 With a lower value, ordinary scheduling delays interrupt the answers. With a higher one, the responder may
 answer for an address that another node has taken over meanwhile."""
 FRAMES_AT_ONCE = 64
@@ -303,7 +303,7 @@ class ResponderCore:
         self._drain_outputs(now)
 
     def renew_quietly(self, command: Command, now: float) -> bool:
-        """Try a fast path for a command that only renews the watchdog timer, to save idle CPU time (decision 095).
+        """Try a fast path for a command that only renews the watchdog timer, to save idle CPU time.
 
         True means that the command is fully handled, and the caller need not run or reschedule the timers. After
         False, pass the command to `receive_command`: applying a renewal twice does no harm.

@@ -18,7 +18,7 @@ The times are the kernel's timestamps, so a delay of this process does not affec
 
 kind is "announcement" (sender and target are the same VIP), "reply", "request" (with a VIP as sender), "probe" (a
 request for a VIP by a member, or by a host that has no address yet), or "offer" (a reply in which the owner offers
-the VIP to `to`, see docs/internals/claims-wire.md). Other hosts' ordinary requests are left out.
+the VIP to `to`, see docs/internals/layer2.md#frame-format). Other hosts' ordinary requests are left out.
 """
 
 import argparse

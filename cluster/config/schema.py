@@ -15,7 +15,7 @@ from cluster.config.values import one_word
 from cluster.errors import ConfigError
 from cluster.text import shown
 
-# A cluster that is configured by resources never needs the YAML library (decision 095).
+# A cluster that is configured by resources never needs the YAML library.
 lazy from cluster.config.document import load_document
 
 

@@ -1,6 +1,6 @@
 """The record of addresses that no speaker has announced yet, and the Event label that ends it. Pure.
 
-docs/decisions/126-unannounced-addresses.md gives the reasons.
+docs/internals/layer2.md#the-record-on-the-service gives the reasons.
 """
 
 from collections.abc import Iterable

@@ -1,6 +1,6 @@
 """Tracks the assigned addresses that no speaker has announced yet, for the annotation that lists them. Pure.
 
-docs/decisions/126-unannounced-addresses.md gives the reasons.
+docs/internals/layer2.md#the-record-on-the-service gives the reasons.
 """
 
 import dataclasses

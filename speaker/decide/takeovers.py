@@ -1,4 +1,6 @@
-"""Decides which addresses stay with an absent owner for a while (docs/decisions/128-takeover-waits.md). Pure.
+"""Decides which addresses stay with an absent owner for a while. Pure.
+
+See docs/internals/failover.md#an-absent-owner-keeps-its-addresses.
 
 A *silent* owner keeps an address for the grace period if no relay would keep its connections: the next owner's service
 proxy would reset them, and the old owner's return does not bring them back.

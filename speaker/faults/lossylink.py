@@ -2,7 +2,8 @@
 
 A node that loses heartbeats cannot tell by itself whose link is at fault. So a member that loses heartbeats to exactly
 one peer names that peer in its ring metadata. A node yields only if it is named in this way. It must also lose packets
-to its gateway, because the fault could be in an uplink that all other nodes share (decision 117).
+to its gateway, because the fault could be in an uplink that all other nodes share
+(docs/internals/failover.md#a-link-loses-packets).
 """
 
 import math

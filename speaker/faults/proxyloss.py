@@ -2,7 +2,7 @@
 
 The relay's process reports that kube-proxy's rules are missing. Another proxy may have replaced kube-proxy, so the
 loss is confirmed by probing a ClusterIP where possible. The node then leaves its addresses to other nodes until a
-proxy works again, however long that takes (docs/decisions/079-a-node-that-cannot-forward.md).
+proxy works again, however long that takes (docs/internals/failover.md#kube-proxys-rules-are-lost).
 """
 
 import os

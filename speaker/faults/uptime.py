@@ -2,7 +2,7 @@
 
 A container gets a new network namespace at each start, and the kernel records when each IP address was created. So the
 oldest address, usually 127.0.0.1, shows when the container started. That timestamp can be wrong, but only so that the
-node seems older. The speaker then merely skips its wait after a boot (docs/decisions/059-boot-wait.md).
+node seems older. The speaker then merely skips its wait after a boot (docs/internals/failover.md#a-node-boots).
 
 Limit: a restarted node in a container does not count as booted if its host has been suspended for 15
 minutes in all since its boot, or has run for 497 days. On a 32-bit kernel, that can happen after 12 hours.

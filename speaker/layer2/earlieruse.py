@@ -1,6 +1,6 @@
 """Tells from the Services whether this cluster has announced an address before. Sans-IO.
 
-The responders' own memory ends when all speakers restart. docs/internals/address-conflicts.md has the rules.
+The responders' own memory ends when all speakers restart. docs/internals/layer2.md#address-conflicts has the rules.
 """
 
 from cluster.address import Address

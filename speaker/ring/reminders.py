@@ -2,7 +2,7 @@
 
 A speaker that receives nothing from other nodes takes over every address, because it cannot know that it is the
 isolated one. Clients follow the latest gratuitous ARP, so the larger side must win them back
-(docs/decisions/079-a-node-that-cannot-forward.md).
+(docs/internals/failover.md#kube-proxys-rules-are-lost).
 """
 
 from typing import Final

@@ -1,4 +1,7 @@
-"""Each right of the viewer is taken away in turn, on a real API server with running speakers (docs/decisions/134)."""
+"""Each right of the viewer is taken away in turn, on a real API server with running speakers.
+
+See docs/internals/commands.md#checks-that-cannot-look.
+"""
 
 from collections import Counter
 from contextlib import asynccontextmanager

@@ -1,4 +1,4 @@
-"""What the manual tells everybody to paste (decision 107)."""
+"""What the manual tells everybody to paste (docs/internals/commands.md#advice)."""
 
 import re
 

@@ -141,6 +141,6 @@ def test_every_bench_that_a_page_quotes_is_one_and_listed() -> None:
 
 
 def test_the_image_has_the_libnftables_that_older_nft_programs_can_read() -> None:
-    # docs/decisions/049-relay.md
+    # docs/internals/relay.md#nftables
     bases = re.findall(r"^ARG \w*BASE=(\S+)", (ROOT / "Dockerfile").read_text(), re.MULTILINE)
     assert set(bases) == {"python:3.15-slim-bookworm"}

@@ -1,6 +1,6 @@
 """Decides who may read /metrics over HTTPS: caches the API server's token reviews, and rate-limits new ones.
 
-Pure: the caller passes the time. A token is identified by its digest. See docs/decisions/074-metrics-with-a-login.md.
+Pure: the caller passes the time. A token is identified by its digest. See docs/internals/processes.md#metrics-by-https.
 """
 
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""Decides who may read the pages of a daemon's HTTP port (docs/decisions/133-login.md)."""
+"""Decides who may read the pages of a daemon's HTTP port (docs/internals/processes.md#the-login)."""
 
 import hmac
 from collections.abc import Collection

@@ -1,7 +1,7 @@
 """How commands and received frames change the claims: probe before announcing, and hand over before releasing. Sans-IO.
 
 In this folder, transitions.py lists the possible transitions, and machine.py performs them.
-docs/internals/claims.md describes the protocol, and docs/internals/failover-cases.md illustrates its cases.
+docs/internals/layer2.md#claims describes the protocol, and docs/internals/failover.md illustrates its cases.
 """
 
 from collections.abc import Callable, Iterable
@@ -43,8 +43,9 @@ LET_GO_S: Final = 1.0
 With a lower value, a slow successor leaves the address unanswered. With a higher one, both nodes answer for
 longer if the successor's announcement is lost."""
 HANDOVER_S: Final = 75.0
-"""The timeout of a handover if no frame from the successor arrives on the address's segment (decision 077).
+"""The timeout of a handover if no frame from the successor arrives on the address's segment.
 
+See docs/internals/layer2.md#the-deadline-of-a-handover.
 It is the sum of 30 s for a switch port to start forwarding, 30 s until the successor next broadcasts its presence, and
 a margin of 15 s. A lower value can end a handover before the successor's link works. A higher one keeps the old owner
 for longer.

@@ -1,7 +1,7 @@
 """Remembers which addresses this cluster has announced, and for which it waits for another host. Sans-IO.
 
-A probe cannot tell the two apart, because another host replies in both cases. docs/internals/address-conflicts.md has
-the rules.
+A probe cannot tell the two apart, because another host replies in both cases.
+docs/internals/layer2.md#address-conflicts has the rules.
 """
 
 from typing import Final

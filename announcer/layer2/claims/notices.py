@@ -1,6 +1,6 @@
 """Tells the other members who had an address first, so that they decide alike when they are elected. Sans-IO.
 
-Notices are sent only during an address conflict. docs/internals/claims-wire.md has their format.
+Notices are sent only during an address conflict. docs/internals/layer2.md#frame-format has their format.
 
 Limit: without the controller's record, a newly elected node that has got no notice takes another host's
 address. Notices are lost on networks that clear ARP padding, and behind switches that answer ARP from a

@@ -1,8 +1,8 @@
 """The states of a claim, the reasons for its transitions, and its outputs.
 
 This node has one claim for each address that it should own or still has to hand over.
-announcer/layer2/claims/transitions.py lists the transitions. docs/internals/claims.md describes the protocol, and
-docs/internals/failover-cases.md illustrates its cases.
+announcer/layer2/claims/transitions.py lists the transitions. docs/internals/layer2.md#claims describes the protocol,
+and docs/internals/failover.md illustrates its cases.
 """
 
 from enum import IntEnum

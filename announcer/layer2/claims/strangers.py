@@ -1,6 +1,6 @@
 """Decides whether a claim leaves its address to a foreign host, and how it waits for that host to go. Sans-IO.
 
-docs/internals/address-conflicts.md has the rules.
+docs/internals/layer2.md#address-conflicts has the rules.
 """
 
 from typing import Final

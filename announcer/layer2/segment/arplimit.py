@@ -1,5 +1,6 @@
-"""Keeps this node's ARP frames under a switch's rate limit (--arp-limit, decision 116). Sans-IO.
+"""Keeps this node's ARP frames under a switch's rate limit (--arp-limit). Sans-IO.
 
+See docs/internals/layer2.md#under-an-arp-limit.
 This module counts every frame, but never drops a probe, because a dropped probe would look like an unanswered one.
 Instead, callers wait for `free_at` before they probe. A "claim" is the series of probes before an address's takeover.
 

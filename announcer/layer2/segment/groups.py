@@ -1,7 +1,7 @@
 """Sends MLD reports for the solicited-node multicast groups of IPv6 addresses, so that switches forward them. Sans-IO.
 
 The kernel could join the groups, but it searches its whole list for each one: a thousand take half a second.
-See docs/decisions/029-own-reports-of-groups.md.
+See docs/internals/layer2.md#multicast-groups.
 """
 
 from collections.abc import Iterable

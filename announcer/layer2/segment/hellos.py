@@ -54,9 +54,9 @@ Many members may return at once after a partition, so a lower value causes a bur
 """
 STARTING_S: Final = 1.0
 """For at most this long after its start, a speaker sets FLAG_STARTING when it broadcasts its MAC.
-The flag keeps other members from mistaking the start for a healed partition (decision 101). With a lower value, the
-time may be over before the responder knows its interfaces. With a higher one, a short partition can be mistaken for a
-start.
+The flag keeps other members from mistaking the start for a healed partition
+(docs/internals/layer2.md#a-start-is-no-healed-partition). With a lower value, the time may be over before the responder
+knows its interfaces. With a higher one, a short partition can be mistaken for a start.
 """
 GREETING_GAP_S: Final = 0.0004
 """The average gap between the members' replies to one node's discovery broadcast (hello), on a large segment.

@@ -113,7 +113,7 @@ def answer(frame: bytes, mac: bytes, announced: Container[bytes]) -> bytes | Dro
     internal/layer2/arp.go, and RFC 1812 3.3.2 for multicast sender MACs.
     """
     # Compare slices rather than call `struct`, which is slower here: requests are so far apart that its code is no
-    # longer in the CPU caches (decision 009).
+    # longer in the CPU caches (docs/internals/layer2.md#replies-come-first).
     if frame[12:20] != _ARP_FOR_IPV4 or len(frame) < _PACKET_END:
         return _foreign(frame, mac) if len(frame) == FOREIGN_BYTES else _unreadable(frame)
     if frame[20:22] != _REQUEST:

@@ -2,7 +2,7 @@
 
 An ARP packet needs 42 of the 60 bytes of the shortest Ethernet frame; the trailer fills the 18 bytes of padding, which
 other hosts ignore (RFC 894, IEEE 802.3). In a message of NDP it is an option of its own, which they skip (RFC 4861
-section 9). docs/internals/claims-wire.md shows both byte by byte.
+section 9). docs/internals/layer2.md#frame-format shows both byte by byte.
 
     0   magic "vr"
     2   kind (low four bits) and flags (high four bits)

@@ -1,4 +1,4 @@
-{{/* Who may read /metrics on the HTTP port (docs/decisions/133-login.md). */}}
+{{/* Who may read /metrics on the HTTP port (docs/internals/processes.md#the-login). */}}
 
 {{/*
 Takes the values, whose secureMetricsPort is settled. Sets prometheus.plainMetrics to true if the user has asked for all metrics without a login,

@@ -36,7 +36,7 @@ neither by itself. An external IP on other ports is only a note. If both got the
 AddressConflict: Final = Kind("error", Section.ADDRESSES, ("ConnectionFailed",))
 """Another machine answers for a Service's address, and `vipring explain ADDRESS` shows its MAC address. A silent one is
 found only after up to five minutes. The finding says whether the cluster waits for that machine, or
-[both answer](../internals/address-conflicts.md#a-host-answers-before-the-address-is-announced). A waiting cluster takes
+[both answer](../internals/layer2.md#a-host-answers-before-the-address-is-announced). A waiting cluster takes
 the address about 10 s after the machine has given it up, as in
 [a move from an old cluster](operate.md#move-addresses-from-an-old-cluster-or-host).
 
@@ -48,7 +48,7 @@ then loses it. A speaker of another cluster counts as another machine. One of th
 If the finding names a node and its interface, another program has left the address there, such as kube-vip or
 keepalived. That node then draws the traffic, which fails under the policy Local unless it has a Pod. Stop the program,
 and run the finding's `ip address delete` on that node. Speakers [ignore the copies that do no
-harm](../internals/address-conflicts.md#the-address-is-on-a-nodes-interface).
+harm](../internals/layer2.md#the-address-is-on-a-nodes-interface).
 """
 
 TwoOwners: Final = Kind("error", Section.ADDRESSES)

@@ -168,7 +168,7 @@ KubeProxyRulesLost: Final = Kind(
     ("RelayUnavailable", "ResetsUnavailable", "ApiServerUnreachable", *_OF_NO_API),
     subject=Subject.SPEAKER,
 )
-"""The node [forwards to no Service](../internals/failover-cases.md#kube-proxys-rules-are-lost). Restart kube-proxy on
+"""The node [forwards to no Service](../internals/failover.md#kube-proxys-rules-are-lost). Restart kube-proxy on
 it, with the command that the finding shows. On k3s, restart k3s. In nftables mode, kube-proxy does not notice the loss
 by itself. The finding is an error only while the node keeps addresses.
 
@@ -182,7 +182,7 @@ StartedWithoutApi: Final = Kind(
 """A speaker needs the API server to start, and announces nothing until then. If all have restarted, every address is
 down. Restore the API server. If it is reached through a LoadBalancer address, point the nodes at it directly. If only a
 booted node has the finding, check [its clock](#apiserverunreachable), and its kube-proxy or
-[the replacement](../internals/failover-handover.md#the-wait-for-a-service-proxy), which serves the API server's
+[the replacement](../internals/failover.md#the-wait-for-a-service-proxy), which serves the API server's
 ClusterIP.
 """
 

@@ -86,7 +86,7 @@ If the session is established but clients get no answer:
 BootWait: Final = Kind(
     "note", Section.PROCESSES, ("SpeakerNotReady", "PodStarting"), passing=True, subject=Subject.SPEAKER
 )
-"""A booted node [waits](../internals/failover-handover.md#a-node-boots) for kube-proxy, its replacement or the network
+"""A booted node [waits](../internals/failover.md#a-node-boots) for kube-proxy, its replacement or the network
 plugin. Check their Pods. Meanwhile it announces only what no other node can. The wait lasts at most 120 s. It takes
 that long if a NetworkPolicy blocks the node's probes.
 """
