@@ -31,12 +31,12 @@ class MemberStatus(msgspec.Struct, frozen=True):
     last_event_at: str = ""
     """When that event came."""
     lost: tuple[str, ...] = ()
-    """The prefixes to which the member has no working link. It owns no addresses in them."""
+    """The prefixes to which the member has no working link. It ranks last for the addresses in them."""
     without_interface: tuple[str, ...] = ()
     """The prefixes that the member leaves to others, because it has none of their L2Advertisements' `interfaces`."""
     yields_for_loss: bool = False
     """Whether the member leaves its addresses to others because of
-    [packet loss](failover.md#a-nodes-link-loses-packets). Its `lost` is empty meanwhile.
+    [packet loss](failover.md#a-nodes-link-loses-packets). That fault does not show in `lost`.
     """
 
 
@@ -44,11 +44,11 @@ class OutsiderStatus(msgspec.Struct, frozen=True):
     """A running speaker Pod that this speaker cannot reach."""
 
     node: str
-    """The speaker's node."""
+    """The speaker's node, or empty if it is unknown."""
     address: str
     """Its IP address."""
     problem: str
-    """Why it is not reached."""
+    """Why it is not reached, in words."""
     since: str = ""
     """When that problem began."""
 
@@ -106,9 +106,9 @@ class RingStatus(msgspec.Struct, frozen=True):
     order_reason: str = ""
     """Why that order was chosen."""
     alive: int = 0
-    """The number of live members."""
+    """The number of members in the state `alive`, including this speaker."""
     missing: tuple[str, ...] = ()
-    """The nodes that have a speaker Pod, but are not live members."""
+    """The nodes that have a speaker Pod, but no member in that state."""
     doubts: tuple[DoubtStatus, ...] = ()
     """The members that miss this speaker's heartbeats now."""
     without_echoes: tuple[str, ...] = ()

@@ -38,7 +38,7 @@ class Members(msgspec.Struct, frozen=True):
     boot: str
     """A text that differs after each boot of that node."""
     alive: tuple[str, ...]
-    """The names of the live members."""
+    """The names of the live members, including suspected ones."""
     dead: tuple[str, ...]
     """The names of the dead members. One that has left gracefully is in neither list."""
     gateway: bool

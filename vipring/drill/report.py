@@ -47,7 +47,7 @@ class DrillDocument(msgspec.Struct, frozen=True):
     owner: str | None
     """The same as `node` if that node owned the layer 2 address, and otherwise null."""
     heir: str | None
-    """The node that took the address over."""
+    """The node that took the address over, or null if no speaker's log shows one."""
     gap_ms: float | None
     """The line `longest time without an answer`."""
     interval_ms: float
@@ -55,7 +55,7 @@ class DrillDocument(msgspec.Struct, frozen=True):
     lost: int
     """How many of the `failing_requests` failed."""
     asked_anew: bool
-    """Whether this machine had to resolve the address by ARP or NDP, as new clients do."""
+    """Whether the drill deleted this machine's ARP or NDP entry, so that it had to ask again as new clients do."""
     noticed_ms: float | None
     """The phase until the successor detected the failure, by its own clock."""
     announced_ms: float | None

@@ -1,6 +1,6 @@
 """The classes of outages, and the risks from which a forecast is made.
 
-docs/reference/failover.md explains each cause.
+docs/reference/forecast.md explains each cause.
 """
 
 import math
@@ -54,7 +54,9 @@ class Step(msgspec.Struct, frozen=True):
     """A change that the forecast suggests to shorten an outage."""
 
     id: str
-    """The kind of step, such as `replicas` or `reporter`."""
+    """The kind of step: `replicas`, `toleration`, `spread`, `reporter`, `repairReporter`, `optIn`, `holdTime`, `bfd`,
+    `localPolicy` or `apiServers`.
+    """
     text: str
     """What to do, and on which condition."""
     command: str = ""

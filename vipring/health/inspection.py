@@ -141,7 +141,7 @@ class Connection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     node_address: str = ""
     """That node's address."""
     node_port: int = 0
-    """The Service's NodePort."""
+    """The Service's NodePort, or 0 if it has none or the node's address is unknown."""
     node_outcome: Outcome | None = None
     """The outcome of that attempt, or null if there was none."""
     shares: tuple[NodeTrial, ...] = ()
@@ -151,7 +151,7 @@ class Connection(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     `dead_nodes`.
     """
     failures: int = 0
-    """The number of all failed connections."""
+    """How many connections to the address failed. Those to NodePorts do not count."""
     reason: Reason = ""
     """Why the first failure was `unreachable`, if your system tells: `noNeighbour` (no ARP or NDP reply), or the ICMP
     error `hostUnreachable` or `prohibited`.
