@@ -53,6 +53,22 @@ def test_an_operators_word_leads_to_its_section(word, shown, case):
     assert shown in said.stdout + "".join(map(manual.entry, listed))
 
 
+@pytest.mark.parametrize(
+    ("question", "topic"),
+    [
+        ("How do I write a bug report?", "guide/troubleshooting.md#write-a-bug-report"),
+        ("Can I use layer 2 and BGP at once?", "reference/bgp.md#use-layer-2-and-bgp-at-once"),
+        ("Does it work on OpenStack?", "reference/platforms.md#openstack"),
+        (
+            "address announced but nothing answers",
+            "guide/troubleshooting.md#a-node-announces-the-address-but-clients-get-no-answer",
+        ),
+    ],
+)
+def test_a_question_finds_its_answer_first(question, topic):
+    assert manual.search(question)[0].topic == topic
+
+
 @pytest.mark.usefixtures("_small_manual")
 def test_the_text_is_searched_with_users_pages_and_whole_phrases_first():
     assert [heading.topic for heading in manual.search("path filter")] == [
