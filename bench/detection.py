@@ -7,7 +7,7 @@
 import argparse
 import bisect
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -21,13 +21,10 @@ from bench.yard import PATIENCE_S, enter
 from chaos.family import Family
 from chaos.results import to_json
 from gossip.fastconfig import FastLaneConfig
+from vipring.daemon.flags import parse_speaker
 
-SETTINGS: Final = {
-    (): FastLaneConfig(),
-    ("--fast-lane-pace=20ms",): FastLaneConfig(pace_s=0.02),
-    ("--failure-detection=quick",): FastLaneConfig(quick=True),
-}
-"""The speakers' flags, and the same setting for the simulator."""
+SETTINGS: Final = ((), ("--fast-lane-pace=20ms",), ("--failure-detection=quick",))
+"""The speakers' flags for each row."""
 RINGS: Final = 40
 """An interruption is tolerated if none of this many rings declares a death."""
 _LENGTHS_S: Final = tuple(step / 100 for step in range(1, 128))
@@ -52,6 +49,16 @@ class Facts(msgspec.Struct, frozen=True):
     rows: list[Row]
 
 
+def setting_of(flags: Sequence[str]) -> FastLaneConfig:
+    """What a speaker makes of these flags."""
+    ring = ["--ml-bindaddr=198.18.0.1", "--ml-labels=component=speaker", "--ml-namespace=metallb-system"]
+    setting = parse_speaker(
+        ["--node-name=n1", *ring, *flags], {"METALLB_ML_SECRET_KEY": "x" * 32}
+    ).ring.fast_lane
+    assert setting is not None
+    return setting
+
+
 def tolerated_s(fault: Callable[..., None], setting: FastLaneConfig, rings: int = RINGS) -> float:
     """The longest `ring_faults.cut` or `ring_faults.stall` after which no ring declares a death, in steps of 10 ms."""
 
@@ -59,8 +66,10 @@ def tolerated_s(fault: Callable[..., None], setting: FastLaneConfig, rings: int 
         lasting = partial(fault, seconds)
         return any(ring_faults.declares_a_death(lasting, seed, setting) for seed in range(rings))
 
-    harmless = _LENGTHS_S[: bisect.bisect_left(_LENGTHS_S, True, key=kills)]
-    return max(harmless, default=0.0)
+    first_fatal = bisect.bisect_left(_LENGTHS_S, True, key=kills)
+    if first_fatal == len(_LENGTHS_S):
+        raise SystemExit(f"bench.detection: even {_LENGTHS_S[-1]} s are tolerated, so try longer ones")
+    return max(_LENGTHS_S[:first_fatal], default=0.0)
 
 
 def measure() -> list[Row]:
@@ -71,10 +80,10 @@ def measure() -> list[Row]:
         Row(
             flags,
             cluster.by_node("core"),
-            tolerated_s(ring_faults.cut, setting),
-            tolerated_s(ring_faults.stall, setting),
+            tolerated_s(ring_faults.cut, setting_of(flags)),
+            tolerated_s(ring_faults.stall, setting_of(flags)),
         )
-        for (flags, setting), cluster in zip(SETTINGS.items(), clusters, strict=True)
+        for flags, cluster in zip(SETTINGS, clusters, strict=True)
     ]
 
 

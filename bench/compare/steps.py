@@ -190,7 +190,7 @@ class _Steps:
         await self._until_clean(f"before {step}")
         with contextlib.ExitStack() as stack:
             kept = {policy: await self._open("connections", SERVICES[policy], stack) for policy in POLICIES}
-            sessions = await self._open("sessions", GAME, stack) if step in PLANNED else None
+            sessions = await self._open_sessions(stack) if step in PLANNED else None
             print(f"  {step}", flush=True)
             self._fault = time.monotonic()
             yield
@@ -205,6 +205,11 @@ class _Steps:
             {policy: fates(client.record().connections, cut) for policy, client in kept.items()},
             sessions and fates(sessions.record().connections),
         )
+
+    async def _open_sessions(self, stack: contextlib.ExitStack) -> running.Traffic:
+        sessions = await self._open("sessions", GAME, stack)
+        await steering.until_announced(self._site, by_owner=True, services=[GAME])
+        return sessions
 
     async def _open(self, mode: str, service: str, stack: contextlib.ExitStack) -> running.Traffic:
         lab = self._site.lab
