@@ -92,7 +92,7 @@ class Applier:
                 raise LabError(f"apply {head.kind}/{head.metadata.name}: {error}") from error
 
     async def _one(self, head: _Head, document: object) -> None:
-        collection = await self._collection(head)
+        collection = await self._served_collection(head)
         try:
             await self._api.create(collection, document, msgspec.Raw)
         except ApiError as error:
@@ -103,11 +103,14 @@ class Applier:
             await self._until_served(msgspec.convert(document, _Definition).spec)
 
     async def _until_served(self, spec: _DefinitionSpec) -> None:
-        """A real API server needs a moment before it takes objects of a new kind."""
         for version in spec.versions:
             if version.served:
-                known = partial(self._collection, _Head(f"{spec.group}/{version.name}", spec.names.kind))
-                await wait(known, 30, f"the kind {spec.names.kind}", excused=(LabError, ApiError))
+                await self._served_collection(_Head(f"{spec.group}/{version.name}", spec.names.kind))
+
+    async def _served_collection(self, head: _Head) -> str:
+        """A real API server needs a moment before it takes objects of a new kind, also if Helm has defined it."""
+        known = partial(self._collection, head)
+        return await wait(known, 30, f"the kind {head.kind}", excused=(LabError, ApiError))
 
     async def _collection(self, head: _Head) -> str:
         root = f"/apis/{head.api_version}" if "/" in head.api_version else f"/api/{head.api_version}"
