@@ -23,6 +23,7 @@ from bench.__main__ import main as every_bench
 from bench.apiaddress.__main__ import parse as parse_apiaddress
 from bench.apiaddress.lockout import parse as parse_lockout
 from bench.apiaddress.upgrade import parse as parse_upgrade
+from bench.cautious import parse as parse_cautious
 from bench.compare.__main__ import parse as parse_compare
 from bench.forecast.__main__ import parse as parse_forecast
 from bench.routers.__main__ import parse as parse_routers
@@ -230,6 +231,7 @@ def test_a_module_takes_the_flags_and_cases(called: list[list[str]], tmp_path, m
         "bench.apiaddress": parse_apiaddress,
         "bench.apiaddress.lockout": parse_lockout,
         "bench.apiaddress.upgrade": parse_upgrade,
+        "bench.cautious": parse_cautious,
         "bench.compare": parse_compare,
         "bench.forecast": parse_forecast,
         "bench.routers": parse_routers,

@@ -265,7 +265,7 @@ def test_events(play, case):
 
     with capture_logs() as lines:
         play(post, *POSTS[case](), *(body({}) for _ in range(4)))
-    record(*lines)
+    record(*json.loads(json.dumps(lines)))
 
 
 def staying(*lines):
