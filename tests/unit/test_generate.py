@@ -22,8 +22,8 @@ def test_no_generated_file_is_stale():
 
 def test_a_changed_source_and_a_missing_file_are_written(tmp_path):
     shutil.copytree(ROOT / "manifests", tmp_path / "manifests")
-    (tmp_path / "docs/reference").mkdir(parents=True)
-    shutil.copy(ROOT / "docs/reference/trouble.md", tmp_path / "docs/reference")
+    shutil.copytree(ROOT / "docs/reference", tmp_path / "docs/reference")
+    (tmp_path / "docs/reference/cli.md").unlink()
     (tmp_path / chart.VALUES).write_text(with_speaker_value("trial: true"))
     reporter = tmp_path / "manifests/reporter.yaml"
     reporter.write_text(reporter.read_text().replace("failurePolicy: Fail", "failurePolicy: Ignore"))

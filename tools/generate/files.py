@@ -6,6 +6,7 @@ from typing import Final
 
 from cluster.config.resources import crds
 from tools.generate import chart, cli_page, tables
+from tools.generate.tables import findings
 
 ROOT: Final = Path(__file__).parents[2]
 
@@ -22,9 +23,11 @@ def generated(root: Path) -> dict[str, str]:
         name: read(name)
         for name in (f"docs/reference/{path.name}" for path in root.glob("docs/reference/*.md"))
     }
+    marked = {name: tables.filled(page, name) for name, page in pages.items() if tables.MARKER.search(page)}
+    tables.refuse_omissions([*marked.values(), *findings.entries().values()])
     return {
         "docs/reference/cli.md": cli_page.text(),
-        **{name: tables.filled(page) for name, page in pages.items() if tables.MARKED.search(page)},
+        **marked,
         "manifests/crds.yaml": definitions,
         "manifests/chart/values.schema.json": chart.schema(values),
         # Helm lets templates read only files inside the chart, and not values.yaml.

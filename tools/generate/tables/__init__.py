@@ -4,21 +4,45 @@
     <!-- end -->
 
 MODULE is a module of this package, whose function `text` gets the argument, if there is one, and returns Markdown.
+If the module has `TABLES`, each of these arguments needs a marker on some page.
 """
 
 import importlib
+import pkgutil
 import re
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-MARKED: Final = re.compile(
-    r"(<!-- make generate writes: (\w+)(?: ([^\n]+))? -->\n).*?(<!-- end -->)", re.DOTALL
+from tools.generate.chart import SourceError
+
+MARKER: Final = re.compile(r"<!-- (?:make generate|end -->)")
+_PAIR: Final = re.compile(
+    r"(<!-- make generate writes: (\w+)(?: ([^\n]+))? -->\n)(?:(?!<!--).)*(<!-- end -->)", re.DOTALL
 )
+"""No comment may stand between the markers, or a mistyped end would extend the pair over the prose that follows."""
 
 
-def filled(page: str) -> str:
-    """Return the page with the current text between each pair of markers."""
-    return MARKED.sub(_written, page)
+def filled(page: str, name: str) -> str:
+    """Return the page with the current text between each pair of markers.
+
+    Raises SourceError, with the page's `name`, for a marker without its partner.
+    """
+    paired = {position for pair in _PAIR.finditer(page) for position in (pair.start(), pair.start(4))}
+    for marker in MARKER.finditer(page):
+        if marker.start() not in paired:
+            line = page.count("\n", 0, marker.start()) + 1
+            raise SourceError(f"{name}:{line}: this marker or its partner is mistyped or missing")
+    return _PAIR.sub(_written, page)
+
+
+def refuse_omissions(pages: Iterable[str]) -> None:
+    """Raise SourceError if none of the pages has the marker for an entry of a module's `TABLES`."""
+    asked = {(pair[2], pair[3] or "") for page in pages for pair in _PAIR.finditer(page)}
+    for module in pkgutil.iter_modules(__path__):
+        for argument in getattr(importlib.import_module(f"{__name__}.{module.name}"), "TABLES", ()):
+            if (module.name, argument) not in asked:
+                wanted = f"{module.name} {argument}".strip()
+                raise SourceError(f"docs/reference: no page has <!-- make generate writes: {wanted} -->")
 
 
 def _written(found: re.Match[str]) -> str:

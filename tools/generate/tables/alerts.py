@@ -9,6 +9,7 @@ import yaml
 from tools.generate.chart import SourceError
 from tools.generate.tables import table
 
+TABLES: Final = ("",)
 _RULES: Final = Path(__file__).parents[3] / "manifests/monitoring/alerts.yaml"
 _LABEL: Final = re.compile(r"\{\{ \$labels\.(\w+) \}\}")
 

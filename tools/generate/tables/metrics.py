@@ -32,10 +32,11 @@ _SPEAKER_SECTIONS: Final = frozendict(
     reporter=("vipring_reporter_",),
 )
 """How the names in each section begin. A speaker's other metrics stand in the section `addresses`."""
+TABLES: Final = ("controller", "common", "addresses", *_SPEAKER_SECTIONS)
 
 
 def text(section: str) -> str:
-    """Return the table of the section `controller`, `common` or `addresses`, or one of `_SPEAKER_SECTIONS`."""
+    """Return the table of one section."""
     exporters = exported_metrics()
     rows = []
     for name in sorted({name for exported in exporters.values() for name in exported}):

@@ -14,6 +14,7 @@ from tools.generate.chart import SourceError
 from tools.generate.tables import table
 
 _MESSAGES: Final[dict[str, type[StrEnum]]] = {"controller": ControllerUnready, "reporter": ReporterUnready}
+TABLES: Final = ("speaker", *_MESSAGES)
 
 
 def text(process: str) -> str:

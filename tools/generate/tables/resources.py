@@ -5,7 +5,7 @@ Inherited fields are left to the table of their own class.
 """
 
 from collections.abc import Iterator
-from typing import Any, cast
+from typing import Any, Final, cast
 
 import msgspec
 from msgspec import inspect
@@ -14,6 +14,8 @@ from cluster.config.resources import specs
 from tools.generate import docstrings
 from tools.generate.chart import SourceError
 from tools.generate.tables import table
+
+TABLES: Final = tuple(name for name in vars(specs) if name.endswith("Spec"))
 
 
 def text(name: str) -> str:
