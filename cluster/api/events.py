@@ -22,6 +22,7 @@ from cluster.api.aggregation import (
 from cluster.api.backoff import Backoff
 from cluster.api.client import ApiClient
 from cluster.errors import ApiError, ClusterError
+from cluster.eventreasons import EventReason
 from cluster.lognames import CommonLog
 
 __all__ = ["EventRecorder", "ObjectReference", "reference"]
@@ -32,12 +33,12 @@ LOG_INTERVAL_S: Final = 60.0
 """The minimum interval between two log lines about dropped Events."""
 
 
-class EventRecorder:
+class EventRecorder[Reason: str = EventReason]:
     """Queues Kubernetes Events, which the task `run` posts in the background.
 
     `event` never blocks or raises. While the API server is unreachable, up to `most` Events of each reason are queued.
     Further ones are counted in `dropped`, and a log line names some of their objects. `host` is this process's node,
-    or empty if the node is irrelevant.
+    or empty if the node is irrelevant. Only the lab, which posts as Kubernetes does, sets another `Reason`.
     """
 
     def __init__(
@@ -69,7 +70,7 @@ class EventRecorder:
         return len(self._queue)
 
     def event(
-        self, ref: ObjectReference, event_type: str, reason: str, message: str, labels: Labels = ()
+        self, ref: ObjectReference, event_type: str, reason: Reason, message: str, labels: Labels = ()
     ) -> bool:
         """Queue an Event whose `event_type` is Normal or Warning. Returns False if it is dropped at once."""
         wall = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")

@@ -7,7 +7,7 @@ from typing import Final, Literal
 from cluster.address import Address
 from cluster.config.model import Source
 from cluster.eventreasons import EventReason, OnService
-from cluster.lognames import Operation
+from cluster.lognames import CommonLog, Operation
 from cluster.objects import LoadBalancerIngress, Service
 from cluster.remedies.advice import Advice
 from cluster.remedies.allocation import Allocation
@@ -46,9 +46,9 @@ class LogFact:
     ConfigMap, or else on the first IPAddressPool by name.
     """
 
-    name: str
+    name: CommonLog | ControllerLog | Literal["allocation failed"]
     fields: Mapping[str, str]
-    op: str = ""
+    op: Operation | None = None
     event: EventFact | None = None
 
 

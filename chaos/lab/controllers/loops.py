@@ -49,7 +49,7 @@ class Controllers:
         # A real controller manager leaves only the scheduler's work.
         self._only_schedule = settings.kubernetes == "real"
         self._rng = random.Random(0)
-        self._events = EventRecorder(api, component="lab-controllers", rng=self._rng)
+        self._events = EventRecorder[str](api, component="lab-controllers", rng=self._rng)
         self._changed = anyio.Event()
         self._served = anyio.Event()
         self._nodes = self._reflector("/api/v1/nodes", Node)

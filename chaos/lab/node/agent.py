@@ -82,7 +82,7 @@ class Agent:
         shutil.rmtree(work, ignore_errors=True)
         root = work / "root"
         root.mkdir(parents=True)
-        self._events = EventRecorder(api, component="kubelet", host=self._plan.name, rng=self._rng)
+        self._events = EventRecorder[str](api, component="kubelet", host=self._plan.name, rng=self._rng)
         self._host = Host(
             plan=self._plan,
             api=api,

@@ -56,7 +56,7 @@ class Host:
 
     plan: NodePlan
     api: ApiClient
-    events: EventRecorder
+    events: EventRecorder[str]
     addresses: podnet.AddressBook
     settings: LabSettings
     work: Path
