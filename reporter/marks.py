@@ -5,9 +5,11 @@ The admission policy (manifests/reporter.yaml) must use the same reasons, label 
 
 from typing import Final, NamedTuple
 
-DEAD: Final = "NodeDeclaredDead"
+from cluster.eventreasons import OnNode
+
+DEAD: Final = OnNode.NODE_DECLARED_DEAD.value
 """The `reason` in the condition `Ready` of a Pod that the reporter has marked, and in the Event on its Node."""
-RETURNED: Final = "NodeAnswersAgain"
+RETURNED: Final = OnNode.NODE_ANSWERS_AGAIN.value
 """The `reason` in the condition `Ready` of a Pod that the reporter has restored, and in the Event on its Node.
 
 The kubelet clears it from the Pod within 10 s.

@@ -2,8 +2,11 @@
 
 import ast
 import inspect
+from enum import Enum
 from itertools import pairwise
 from types import ModuleType
+
+from tools.generate.chart import SourceError
 
 
 def of_attributes(owner: type | ModuleType) -> dict[str, str]:
@@ -19,6 +22,16 @@ def of_attributes(owner: type | ModuleType) -> dict[str, str]:
             case _:
                 pass
     return found
+
+
+def of_members[T: Enum](names: type[T]) -> dict[T, str]:
+    """Return the docstring of each member of an enum. Raises SourceError if one has none."""
+    written = of_attributes(names)
+    if missing := [member.name for member in names if member.name not in written]:
+        raise SourceError(
+            f"{names.__module__}.{names.__name__}: write a docstring below {', '.join(missing)}"
+        )
+    return {member: written[member.name] for member in names}
 
 
 def _body(owner: type | ModuleType) -> list[ast.stmt]:

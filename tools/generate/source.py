@@ -39,11 +39,8 @@ def _attributes() -> frozenset[str]:
 
 def explained[T: StrEnum](names: type[T]) -> Iterator[tuple[T, str]]:
     """Yield each member with its docstring. Raises SourceError for one that has none, or that no code uses."""
-    texts = docstrings.of_attributes(names)
-    for member in names:
+    for member, meaning in docstrings.of_members(names).items():
         name = f"{names.__name__}.{member.name}"
-        if member.name not in texts:
-            raise SourceError(f"{name} needs a docstring, which becomes its row in the manual")
         if name not in _attributes():
             raise SourceError(f"no process uses {name}")
-        yield member, texts[member.name]
+        yield member, meaning
