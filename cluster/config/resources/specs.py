@@ -1,6 +1,7 @@
 """`spec` of each resource, with MetalLB's names and defaults. manifests/crds.yaml is made of these Structs."""
 
 # In the tables of docs/reference/resources-fields.md, a field's docstring follows its description.
+# A sentence that begins with "Left out:" fills the column Default.
 
 from typing import Annotated, Final
 
@@ -118,7 +119,7 @@ class L2Spec(AdvertisementSpec, frozen=True):
     """One node answers for each address of these pools, by ARP or NDP."""
 
     interfaces: Annotated[tuple[str, ...], described("Answer on these interfaces alone; exact names.")] = ()
-    """By default, the owner answers on all [interfaces](layer2.md#interfaces)."""
+    """Left out: all [interfaces](layer2.md#interfaces)."""
     preferred_node_selectors: Annotated[tuple[PreferredNodes, ...], Meta(max_length=1024)] = ()
 
 
@@ -150,7 +151,7 @@ class BgpSpec(AdvertisementSpec, frozen=True):
     ] = ()
     """They can be standard (`64512:100`) or large (`large:64512:1:2`)."""
     peers: Annotated[Names, described("Only these BGPPeers get the routes.")] = ()
-    """By default, all do."""
+    """Left out: all peers."""
     as_path_prepend: (
         Annotated[int, Meta(ge=1, le=10), described("Extra copies of the nodes' AS in the AS path.")] | None
     ) = None
@@ -196,6 +197,7 @@ class PeerSpec(Part, frozen=True):
 
     my_asn: Annotated[int, Meta(ge=1, le=2**32 - 1), described("The AS of the nodes.")]
     peer_asn: Annotated[Asn, described("The AS of the router.")] = 0
+    """Left out: required without `dynamicASN`."""
     dynamic_asn: Annotated[
         str, schema(enum=["internal", "external"]), described("In place of peerASN: myASN, or any other.")
     ] = ""
@@ -213,24 +215,24 @@ class PeerSpec(Part, frozen=True):
     ] = ""
     """See [unnumbered peering](bgp.md#unnumbered-peering)."""
     source_address: Annotated[IpAddress, described("The node's end of the session.")] = ""
-    """The default is the address that leads to the router."""
+    """Left out: the address that leads to the router."""
     peer_port: Annotated[int, Meta(ge=0, le=16384), schema(default=179), described("The router's port.")] = (
         179
     )
     hold_time: Annotated[Duration, _HOLD, described("Left out: three times keepaliveTime, or 90s.")] = ""
-    """Write the BGP hold time as a duration, such as `9s`."""
+    """The BGP hold time, as a duration such as `9s`."""
     keepalive_time: Annotated[
         Duration, _KEEPALIVE, described("Left out: up to a third of the hold time.")
     ] = ""
-    """That is also the upper limit of the interval between keepalives. For a hold time below 30 s, both are a quarter
-    of it.
+    """The interval between keepalives. Whatever you set, it is at most a third of the hold time, or a quarter of a hold
+    time below 30 s.
     """
     connect_time: Annotated[
         Duration, _CONNECT, described("The longest pause between attempts to connect.")
     ] = ""
-    """The default is `15s`."""
+    """Left out: `15s`."""
     router_id: Annotated[str, Meta(max_length=64), _ROUTER_ID, described("The nodes' BGP identifier.")] = ""
-    """The default is the node's IPv4 address towards the router."""
+    """Left out: the node's IPv4 address towards the router."""
     node_selectors: Annotated[Selectors, described("Only nodes with such labels open a session.")] = ()
     password: Annotated[
         str, Meta(max_length=MAX_KEY_BYTES + len("\r\n")), described("The key of TCP MD5.")
@@ -316,3 +318,4 @@ class CommunitySpec(Part, frozen=True):
     communities: Annotated[
         tuple[Annotated[Alias, schema(required=["value"])], ...], Meta(max_length=1024)
     ] = ()
+    """Names for communities."""

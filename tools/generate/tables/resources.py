@@ -1,9 +1,11 @@
 """The fields of a resource in docs/reference/resources-fields.md. The argument is a class of `specs.py`.
 
 A row has the description that `kubectl explain` shows, followed by the field's docstring, if it has one.
+A sentence of either that begins with "Left out:" moves to the column Default.
 Inherited fields are left to the table of their own class.
 """
 
+import re
 from collections.abc import Iterator
 from typing import Any, Final, cast
 
@@ -16,6 +18,7 @@ from tools.generate.chart import SourceError
 from tools.generate.tables import table
 
 TABLES: Final = tuple(name for name in vars(specs) if name.endswith("Spec"))
+_LEFT_OUT: Final = re.compile(r"Left out: (.+?)\.(?:\s|$)", re.DOTALL)
 
 
 def text(name: str) -> str:
@@ -32,12 +35,13 @@ def _rows(owner: type, prefix: str) -> Iterator[tuple[str, str, str, str]]:
         kind, keywords = _unwrapped(field.type)
         is_list = isinstance(kind, inspect.VarTupleType)
         inner = _own_class(kind)
-        description = keywords.get("description") or (inner.__doc__ if inner else None)
-        meaning = " ".join(filter(None, (description, written.get(field.name))))
+        own = " ".join(filter(None, (keywords.get("description"), written.get(field.name))))
+        meaning = own or (inner.__doc__ if inner else None)
         if not meaning:
             raise SourceError(f"{specs.__name__}.{owner.__name__}: describe {field.name}")
         path = prefix + field.encode_name
-        yield f"`{path}`", _default(field), _allowed(kind, keywords), meaning
+        default, meaning = _split_default(field, meaning)
+        yield f"`{path}`", default, _allowed(kind, keywords), meaning
         if inner:
             yield from _rows(inner, f"{path}[]." if is_list else f"{path}.")
 
@@ -63,10 +67,16 @@ def _own_class(kind: inspect.Type) -> type | None:
     return None
 
 
-def _default(field: inspect.Field) -> str:
+def _split_default(field: inspect.Field, meaning: str) -> tuple[str, str]:
+    """Return a field's default, and its meaning without that."""
     if field.required:
-        return "required"
-    return f"`{msgspec.json.encode(field.default).decode()}`" if isinstance(field.default, int) else ""
+        return "required", meaning
+    if stated := _LEFT_OUT.search(meaning):
+        return stated[1], meaning.replace(stated[0], "")
+    if isinstance(field.default, int):
+        value = msgspec.json.encode(field.default).decode()
+        return f"`{value}`", meaning.replace(f"; {value} if left out", "")
+    return "", meaning
 
 
 def _allowed(kind: inspect.Type, keywords: dict[str, Any]) -> str:
