@@ -57,7 +57,8 @@ ResetsUnavailable: Final = Kind(
 )
 """These speakers have `--reset-connections`, but cannot [reset connections](reporter.md#open-connections) to a dead
 node's API server and marked Pods. Such a connection hangs until its client's timeout. Remove the cause that the finding
-names. If you cannot, give the clients timeouts or TCP keepalives.
+names. If you cannot, give the clients
+[timeouts or TCP keepalives](../guide/limits.md#some-connections-hang-instead-of-being-reset).
 
 The resets need the ring, the relay, and kube-proxy in nftables or iptables mode.
 
@@ -71,8 +72,8 @@ ResetsLimited: Final = Kind(
     "note", Section.PROCESSES, subject=Subject.RING, caveat="connections to a dead node can hang"
 )
 """The relay works, but its [resets](relay.md#it-resets-connections-to-a-dead-node) miss connections on these nodes.
-Such a connection hangs until its client's timeout. If you cannot remove the cause, give the clients timeouts or TCP
-keepalives.
+Such a connection hangs until its client's timeout. If you cannot remove the cause, give the clients
+[timeouts or TCP keepalives](../guide/limits.md#some-connections-hang-instead-of-being-reset).
 
 | Code in `status --json` | What gets no reset | Action |
 |---|---|---|
@@ -103,7 +104,7 @@ while all nodes live. The note ends about 11 minutes after the last client was r
 | `KubeProxyVersionUnknown` | The same, as a precaution. | The speaker reads the version from kube-proxy's metrics, on
   port 10249 of `127.0.0.1`, `::1` or the node's address. Set `metricsBindAddress` accordingly. |
 | Empty | 65,535 connections for each namespace and IP family | Look for a flood of SYNs. Otherwise give the clients
-  timeouts or TCP keepalives. |
+  [timeouts or TCP keepalives](../guide/limits.md#some-connections-hang-instead-of-being-reset). |
 """
 
 AddressUnprotected: Final = Kind(
