@@ -9,7 +9,11 @@ class ControllerLog(StrEnum):
     IP_ALLOCATED = "ipAllocated"
     """A Service received an address."""
     CLEAR_ASSIGNMENT = "clearAssignment"
-    """A Service lost an address."""
+    """A Service lost an address.
+
+    `reason` is {codes controller.allocator.outcome.ClearReason}. With `familyMismatch`, it has no cluster IP of that
+    family. With `unclearStatus`, its status had only a hostname, or several addresses of one family.
+    """
     SERVICE_DELETED = "serviceDeleted"
     """A deleted Service's address is free again."""
     FOREIGN_STATUS = "foreignStatus"

@@ -8,9 +8,20 @@ for it.
 
 from collections.abc import Callable, Collection, Iterable
 from dataclasses import dataclass
+from enum import StrEnum
 
 from cluster.address import Address
 from speaker.decide.changes import Decisions, Offer, ServiceAddress
+
+
+class Interruption(StrEnum):
+    """Why this node stops announcing an address that it still should announce. Its value is logged."""
+
+    INTERFACE_DOWN = "interfaceDown"
+    LEASE_EXPIRED = "leaseExpired"
+    RESPONDER_SILENT = "responderSilent"
+    SESSION_DOWN = "sessionDown"
+    PEER_REMOVED = "peerRemoved"
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +121,9 @@ class Announcements:
             return []
         return self.remove_address(address)
 
-    def set_interfaces(self, names: Collection[str], reason: str = "interfaceDown") -> list[Notice]:
+    def set_interfaces(
+        self, names: Collection[str], reason: Interruption = Interruption.INTERFACE_DOWN
+    ) -> list[Notice]:
         """Set the interfaces in use, and mark the addresses that are announced on none of them as withdrawn."""
         notices: list[Notice] = []
         self.on_change()
@@ -130,7 +143,7 @@ class Announcements:
             for address, services in self._shown.items()
             for service in services
         ]
-        self._why.update(dict.fromkeys(shown, "leaseExpired"))
+        self._why.update(dict.fromkeys(shown, Interruption.LEASE_EXPIRED))
         return self._withdraw(shown)
 
     def is_announcing(self, address: Address) -> bool:
@@ -165,7 +178,7 @@ class Announcements:
         for key in keys:
             service, address = key
             self.on_change()
-            reason = self._why.pop(key, "responderSilent")
+            reason = self._why.pop(key, Interruption.RESPONDER_SILENT)
             services = self._shown.get(address, {})
             offer = services.pop(service, None)
             if not services:

@@ -16,15 +16,25 @@ class AddressLog(StrEnum):
 
     `cause` is [that of the timeline](timeline.md#causes). If the kernel of a restarting owner fell silent, `silent_s`
     says for how long.
+
+    `reason` is a membership event, or {codes speaker.decide.changes.Trigger}. `joined` stands for this speaker's start,
+    and `memberJoined` also for the end of a member's start. After a wait for a restarting owner, it can also be
+    {codes speaker.decide.takeovers.Ended}.
     """
     ANNOUNCED = "announced"
     """The node started announcing `ip` on `interface`."""
     SERVICE_ANNOUNCED = "serviceAnnounced"
     """The node started announcing a Service."""
     SERVICE_WITHDRAWN = "serviceWithdrawn"
-    """The node stopped announcing a Service."""
+    """The node stopped announcing a Service.
+
+    `reason` is one of MetalLB's, such as `notOwner`, or {codes speaker.announcements.Interruption}. Speakers watch only
+    LoadBalancers, so `serviceDeleted` also stands for a change of type.
+    """
     CLAIM_CHANGED = "claimChanged"
-    """An address changed [state](../internals/layer2.md#states) on this node. For warnings, run `vipring explain`."""
+    """An address changed [state](../internals/layer2.md#states) on this node, for
+    [this `reason`](../internals/layer2.md#reasons). For warnings, run `vipring explain`.
+    """
     FOREIGN_ANSWER = "foreignAnswer"
     """An [address conflict](trouble.md#addressconflict) began."""
     FOREIGN_ANSWER_OVER = "foreignAnswerOver"
@@ -171,7 +181,7 @@ class BgpLog(StrEnum):
 
 
 class RelayLog(StrEnum):
-    """The log events about the relay, and about the node's own faults."""
+    """The log events about the relay."""
 
     RELAY_ACTIVE = "relayActive"
     """[The relay](relay.md) works.
@@ -183,6 +193,34 @@ class RelayLog(StrEnum):
     """`--relay=off` is set."""
     RELAY_UNAVAILABLE = "relayUnavailable"
     """The speaker works without the relay. `reason` names the missing [requirement](relay.md#requirements)."""
+    RELAY_NEIGHBOUR = "relayNeighbour"
+    """A node became `proven` (relayed probes arrive), `alive` (only pings or Pods answer) or `silent`.
+
+    Packets are relayed only to `proven` nodes.
+    """
+    RELAY_SHORTAGE = "relayShortage"
+    """The node lacks pids, memory or file descriptors, as `error` says.
+
+    The relay [keeps its working rules](../internals/relay.md#shortages) until it can rewrite them.
+    """
+    RELAY_SHORTAGE_ENDED = "relayShortageEnded"
+    """The relay can rewrite its rules again."""
+    RELAY_RESTORED = "relayRestored"
+    """Another program deleted the relay's rules, and they were written again."""
+    CONNECTIONS_RESET = "connectionsReset"
+    """`apiServer`, `markedPod`, `loadBalancer` and `throughNode` count the connections of the dead node `member` that
+    this speaker [has ended](relay.md#it-resets-connections-to-a-dead-node), by [target](timeline.md#resets).
+    `unanswered` says how many of their clients never answered, so that only the conntrack entry was deleted. `withheld`
+    says why it left some alone: `noMajority` or `targetAnswers`. The line comes 7 s after the last reset, or with
+    `--reset-connections` after a death that caused none.
+    """
+    RELAY_FLOWS_DELETED = "relayFlowsDeleted"
+    """Conntrack entries that led to a dead node's Pods, or kept its connections from a reset, were deleted."""
+
+
+class NodeLog(StrEnum):
+    """The log events about the waits after a start, and about the node's own faults."""
+
     WAITING_FOR_KUBE_PROXY = "waitingForKubeProxy"
     """A starting speaker [waits for kube-proxy](../internals/relay.md#the-start)."""
     KUBE_PROXY_MISSING = "kubeProxyMissing"
@@ -227,29 +265,6 @@ class RelayLog(StrEnum):
     """
     NODE_FAULT_ENDED = "nodeFaultEnded"
     """The fault with this `reason` and IP `version` has ended."""
-    RELAY_NEIGHBOUR = "relayNeighbour"
-    """A node became `proven` (relayed probes arrive), `alive` (only pings or Pods answer) or `silent`.
-
-    Packets are relayed only to `proven` nodes.
-    """
-    RELAY_SHORTAGE = "relayShortage"
-    """The node lacks pids, memory or file descriptors, as `error` says.
-
-    The relay [keeps its working rules](../internals/relay.md#shortages) until it can rewrite them.
-    """
-    RELAY_SHORTAGE_ENDED = "relayShortageEnded"
-    """The relay can rewrite its rules again."""
-    RELAY_RESTORED = "relayRestored"
-    """Another program deleted the relay's rules, and they were written again."""
-    CONNECTIONS_RESET = "connectionsReset"
-    """`apiServer`, `markedPod`, `loadBalancer` and `throughNode` count the connections of the dead node `member` that
-    this speaker [has ended](relay.md#it-resets-connections-to-a-dead-node), by [target](timeline.md#resets).
-    `unanswered` says how many of their clients never answered, so that only the conntrack entry was deleted. `withheld`
-    says why it left some alone: `noMajority` or `targetAnswers`. The line comes 7 s after the last reset, or with
-    `--reset-connections` after a death that caused none.
-    """
-    RELAY_FLOWS_DELETED = "relayFlowsDeleted"
-    """Conntrack entries that led to a dead node's Pods, or kept its connections from a reset, were deleted."""
 
 
-type SpeakerLog = AddressLog | RingLog | BgpLog | RelayLog
+type SpeakerLog = AddressLog | RingLog | BgpLog | RelayLog | NodeLog

@@ -104,8 +104,7 @@ class RelayStatus(msgspec.Struct, frozen=True):
     reason_code: str = ""
     """The code of `reason`.
 
-    It is `NoNetAdmin`, `NoLibnftables`, `LibnftablesCrashed`, `KernelRefused`, `NodeShortage`, `NoKubeProxyRules`,
-    `KubeProxyIPVS`, `CiliumReplacement`, `AntreaProxyAll`, `CalicoEBPF` or `BondBalanceALB`.
+    It is {codes announcer.relay.messages.Reason}. `RelayOff` and `NoRing` occur only in `resets`.
     """
     tee_versions: tuple[int, ...] = ()
     """The IP versions, 4 and 6, that are [relayed with TEE](../internals/relay.md#tee) because the kernel lacks
@@ -119,12 +118,11 @@ class RelayStatus(msgspec.Struct, frozen=True):
     resets: RelayPartStatus | None = None
     """With `--reset-connections`, the state of [those resets](reporter.md#open-connections).
 
-    Otherwise null. If they are off, the `reason_code` is one of the relay's, `RelayOff`, `NoRing` or
-    `ConntrackUnreadable`.
+    Otherwise null. If they are off, the `reason_code` is one of the relay's, or `ConntrackUnreadable`.
     """
     reset_limits: dict[str, str] = {}
-    """Why [some connections get no reset](trouble.md#resetslimited): a reason for each of the codes
-    `ConntrackUnreadable`, `Flowtable` and `CiliumDatapath` that applies.
+    """Why [some connections get no reset](trouble.md#resetslimited): a reason for each code that applies, which is
+    {codes announcer.relay.messages.ResetLimit}.
     """
     client_lists: tuple[ClientListStatus, ...] = ()
     """The lists of other nodes' clients."""
@@ -156,7 +154,7 @@ class UnprotectedStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     """Addresses announced on one interface whose connections the relay cannot protect, for one reason (a `Gap`)."""
 
     reason: str
-    """`noGroup`, `noNeighbour`, `proofsFail` or `pathFiltered`."""
+    """{codes speaker.relaystatus.Gap}."""
     version: int
     """The IP version."""
     interface: str = ""

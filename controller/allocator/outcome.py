@@ -2,6 +2,7 @@
 
 import dataclasses
 from collections.abc import Iterable, Mapping, Sequence
+from enum import StrEnum
 from typing import Final, Literal
 
 from cluster.address import Address
@@ -16,6 +17,19 @@ from controller.allocator.reasons import listed
 from controller.lognames import ControllerLog
 
 _GENERAL: Final = Advice(Allocation.OTHER)
+
+
+class ClearReason(StrEnum):
+    """Why a Service loses an address: the `reason` of the log event `clearAssignment`."""
+
+    NOT_LOAD_BALANCER = "notLoadBalancer"
+    NO_CLUSTER_IP = "noClusterIP"
+    NOT_ALLOWED_BY_CONFIG = "notAllowedByConfig"
+    IN_USE_BY_ANOTHER = "inUseByAnother"
+    DIFFERENT_IP_REQUESTED = "differentIPRequested"
+    DIFFERENT_POOL_REQUESTED = "differentPoolRequested"
+    FAMILY_MISMATCH = "familyMismatch"
+    UNCLEAR_STATUS = "unclearStatus"
 
 
 @dataclasses.dataclass(frozen=True, slots=True)
@@ -149,13 +163,13 @@ class Findings:
             EventFact("Warning", OnService.NOT_ENOUGH_CLUSTERIPS, error, Advice(Allocation.ONE_CLUSTER_IP))
         )
 
-    def record_loss(self, address: Address, reason: str, why: str) -> None:
+    def record_loss(self, address: Address, reason: ClearReason, why: str) -> None:
         """Record that the Service loses an address. `reason` is a code, and `why` the explanation for users."""
         self._lost.append(why)
         self._facts.append(cleared(self._key, str(address), reason, why))
-        if reason in {"notAllowedByConfig", "inUseByAnother"}:
+        if reason in {ClearReason.NOT_ALLOWED_BY_CONFIG, ClearReason.IN_USE_BY_ANOTHER}:
             self._events.append(taken_event(self._key, why))
-        elif reason == "familyMismatch":
+        elif reason == ClearReason.FAMILY_MISMATCH:
             self._events.append(
                 EventFact("Normal", OnService.CLEAR_ASSIGNMENT, f'Released IP "{address}": {why}')
             )
@@ -228,7 +242,7 @@ def taken_event(key: str, why: str) -> EventFact:
     return EventFact("Warning", OnService.CLEAR_ASSIGNMENT, text)
 
 
-def cleared(key: str, ip: str, reason: str, why: str = "") -> LogFact:
+def cleared(key: str, ip: str, reason: ClearReason, why: str = "") -> LogFact:
     """The log line for a Service that loses the address in its status."""
-    fields = {"service": key, "ip": ip, "reason": reason}
+    fields = {"service": key, "ip": ip, "reason": reason.value}
     return LogFact(ControllerLog.CLEAR_ASSIGNMENT, fields | {"error": why} if why else fields)

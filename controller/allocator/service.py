@@ -20,7 +20,15 @@ from cluster.services.sharing import backend_key, sharing_key
 from cluster.services.status import displaced
 from cluster.text import in_quotes, shown
 from controller.allocator.errors import AllocationError, PendingCode, RequestError
-from controller.allocator.outcome import EventFact, Findings, LogFact, Outcome, cleared, ingress_of
+from controller.allocator.outcome import (
+    ClearReason,
+    EventFact,
+    Findings,
+    LogFact,
+    Outcome,
+    cleared,
+    ingress_of,
+)
 from controller.allocator.poolstate import Terms
 from controller.allocator.reasons import listed
 from controller.allocator.request import choices_of, requested_addresses
@@ -143,7 +151,7 @@ def converge(
             entry.ip or entry.hostname
             for entry in ingress_of(current) or service.status.load_balancer.ingress
         )
-        return Outcome(None, obstacle=obstacle, facts=(cleared(key, held, obstacle),) if held else ())
+        return Outcome(None, obstacle=obstacle.value, facts=(cleared(key, held, obstacle),) if held else ())
     found = Findings(key, allocator.source)
     terms = terms_of(service)
     if allocator.source == "resources" and needs_both(service) and len(versions_of(service)) < 2:
@@ -193,7 +201,7 @@ def unclear_status(service: Service, outcome: Outcome) -> tuple[LogFact, ...]:
     if not lost or outcome.obstacle:
         return ()
     why = "a status with several addresses of one family, or with only a host name, counts for nothing"
-    return (cleared(service.metadata.key, ",".join(lost), "unclearStatus", why),)
+    return (cleared(service.metadata.key, ",".join(lost), ClearReason.UNCLEAR_STATUS, why),)
 
 
 def awaited_pool(service: Service, current: Sequence[Address], allocator: Allocator) -> str:
@@ -296,11 +304,11 @@ def _misplaced(service: Service, address: Address, asked: str, allocator: Alloca
     return f'in pool "{home}", whose serviceAllocation leaves the Service out' if closed else ""
 
 
-def obstacle_of(service: Service) -> str:
-    """Return MetalLB's reason code if the Service must not have any address, or else an empty string."""
+def obstacle_of(service: Service) -> ClearReason | None:
+    """Return MetalLB's reason code if the Service must not have any address."""
     if service.spec.type != "LoadBalancer":
-        return "notLoadBalancer"
-    return "" if _remembered(service.spec.cluster_ip) else "noClusterIP"
+        return ClearReason.NOT_LOAD_BALANCER
+    return None if _remembered(service.spec.cluster_ip) else ClearReason.NO_CLUSTER_IP
 
 
 def _keep(
@@ -321,7 +329,7 @@ def _keep(
     if len(kept) == 1 < len(current) and (pool := _pool_to_follow(service, kept[0], terms, allocator)):
         why = f"the Service asks for an address of pool {in_quotes(pool)}, and one pool must hold both"
         last = kept.pop()
-        found.record_loss(last, "differentPoolRequested", why)
+        found.record_loss(last, ClearReason.DIFFERENT_POOL_REQUESTED, why)
     return kept
 
 
@@ -355,32 +363,36 @@ def _pool_to_follow(service: Service, kept: Address, terms: Terms, allocator: Al
     return pool if allocator.has_room(service.metadata.key, pool, kept.version, terms) else None
 
 
-def _unfit(service: Service, current: Address, terms: Terms, allocator: Allocator) -> tuple[str, str] | None:
+def _unfit(
+    service: Service, current: Address, terms: Terms, allocator: Allocator
+) -> tuple[ClearReason, str] | None:
     """Why the Service cannot keep an address, as a code and a sentence; None if it can.
 
     Raises RequestError if the address is allowed, but the Service's request for an address is invalid.
     """
     if current.version not in versions_of(service):
-        return "familyMismatch", f"the Service has no IPv{current.version} clusterIP"
+        return ClearReason.FAMILY_MISMATCH, f"the Service has no IPv{current.version} clusterIP"
     try:
         allocator.check(service.metadata.key, current, terms)
     except AllocationError as error:
-        return "inUseByAnother" if allocator.covers(current) else "notAllowedByConfig", str(error)
+        return ClearReason.IN_USE_BY_ANOTHER if allocator.covers(
+            current
+        ) else ClearReason.NOT_ALLOWED_BY_CONFIG, str(error)
     home = allocator.pool_at(current)
     if closed := allocator.reservations.bar(home, service, holds=True):
-        return "notAllowedByConfig", closed
+        return ClearReason.NOT_ALLOWED_BY_CONFIG, closed
     try:
         requested = requested_addresses(service)
     except RequestError:
         raise
     except AllocationError as error:
-        return "differentIPRequested", str(error)
+        return ClearReason.DIFFERENT_IP_REQUESTED, str(error)
     for address in requested:
         if address.version == current.version and address != current:
-            return "differentIPRequested", f'the Service asks for "{address}"'
+            return ClearReason.DIFFERENT_IP_REQUESTED, f'the Service asks for "{address}"'
     pool = _asked_pool(service, requested, allocator)
     if pool and pool != home:
-        return "differentPoolRequested", f"the Service asks for pool {in_quotes(pool)}"
+        return ClearReason.DIFFERENT_POOL_REQUESTED, f"the Service asks for pool {in_quotes(pool)}"
     return None
 
 

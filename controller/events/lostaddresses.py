@@ -44,7 +44,7 @@ class LostAddress(msgspec.Struct, frozen=True, kw_only=True):
     address: str
     """The IP address."""
     edit: str
-    """`poolDeleted`, `poolInvalid`, `addressRemoved`, `otherPoolRequested` or `serviceExcluded`."""
+    """{codes controller.events.edits.EditCode}."""
     pool: str
     """The IPAddressPool that the edit concerns."""
     edited_ago_s: float

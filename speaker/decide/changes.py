@@ -3,10 +3,28 @@
 import dataclasses
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from enum import StrEnum
 from typing import NamedTuple
 
 from cluster.address import Address
 from speaker.decide.takeovers import Kept
+
+
+class Trigger(StrEnum):
+    """A change that starts an election, other than a membership event or the end of a wait. Its value is logged."""
+
+    JOINED = "joined"
+    MEMBERS_CHANGED = "membersChanged"
+    NODE_CHANGED = "nodeChanged"
+    NODE_DELETED = "nodeDeleted"
+    SERVICE_ADDED = "serviceAdded"
+    SERVICE_CHANGED = "serviceChanged"
+    SERVICE_DELETED = "serviceDeleted"
+    ENDPOINTS_CHANGED = "endpointsChanged"
+    ADDRESS_GIVEN = "addressGiven"
+    CONFIG_CHANGED = "configChanged"
+    ORDER_CHANGED = "orderChanged"
+    NEXT_HOPS_CHANGED = "nextHopsChanged"
 
 
 class ServiceAddress(NamedTuple):

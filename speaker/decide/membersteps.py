@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 from cluster.address import Address, Network
 from election.election import Election
+from speaker.decide.changes import Trigger
 from speaker.decide.queries import Lost
 
 
@@ -70,7 +71,7 @@ class MemberSteps:
             return
         if self.counted is None:
             self.counted = {}
-            self._moved(self._election.set_members(()), "joined")
+            self._moved(self._election.set_members(()), Trigger.JOINED)
         for name, lost in _steps(sorted(self._causes), self.counted, self._due)[:at_once]:
             cause = self._causes[name]
             if lost is None:

@@ -15,7 +15,7 @@ from cluster.address import Address, parsed
 from election.model import Level
 from speaker.faults.model import Detector, Fault, Hold, Outcome
 from speaker.logevents import Fields, Line
-from speaker.lognames import RelayLog
+from speaker.lognames import NodeLog
 from speaker.ring.memberfaults import FaultKind
 from speaker.state import SpeakerState
 from speaker.status import ApiServerState, ApiServerStatus
@@ -92,9 +92,9 @@ class ApiServerDetector(Detector):
         yields = outcomes.get(FaultKind.API_SERVER, Outcome()).yields
         self._state.api_server = self._found and structs.replace(self._found, yields=yields)
         if yields and not self._yields:
-            self._write(Line("info", RelayLog.API_YIELD_STARTED, {}))
+            self._write(Line("info", NodeLog.API_YIELD_STARTED, {}))
         elif self._yields and not yields:
-            self._write(Line("info", RelayLog.API_YIELD_ENDED, {}))
+            self._write(Line("info", NodeLog.API_YIELD_ENDED, {}))
         self._yields = yields
 
     def _address(self) -> Address | None:
@@ -128,7 +128,7 @@ class ApiServerDetector(Detector):
 def _result_line(found: ApiServerStatus) -> Line:
     fields: Fields = {"server": found.server, "reason": found.reason}
     if found.state == ApiServerState.NOT_READY:
-        return Line("warning", RelayLog.API_SERVER_NOT_READY, fields)
+        return Line("warning", NodeLog.API_SERVER_NOT_READY, fields)
     if found.state == ApiServerState.UNCHECKED:
-        return Line("warning", RelayLog.API_SERVER_UNCHECKED, fields)
-    return Line("info", RelayLog.API_SERVER_READY, fields)
+        return Line("warning", NodeLog.API_SERVER_UNCHECKED, fields)
+    return Line("info", NodeLog.API_SERVER_READY, fields)

@@ -13,7 +13,7 @@ from announcer.relay.probes import Probe
 from speaker.faults.oldpods import OldPods
 from speaker.faults.podnetwork import OVERDUE_S, PodNetwork, Targets
 from speaker.logevents import Line
-from speaker.lognames import RelayLog
+from speaker.lognames import NodeLog
 from speaker.relay.probing.endpoints import Listed
 from speaker.status import BOOT_WAIT_S, KUBE_PROXY, POD_NETWORK, SERVICE_PROXY, WaitStatus
 
@@ -152,11 +152,11 @@ class BootWait:
         if status is None or status.reason in self._logged:
             return
         if status.reason == KUBE_PROXY:
-            self._outputs.append(Line("info", RelayLog.WAITING_FOR_KUBE_PROXY, {"seconds": self._limit_s}))
+            self._outputs.append(Line("info", NodeLog.WAITING_FOR_KUBE_PROXY, {"seconds": self._limit_s}))
         elif status.reason == SERVICE_PROXY and self._has_waited(OVERDUE_S, now):
-            self._outputs.append(Line("info", RelayLog.WAITING_FOR_SERVICE_PROXY, {"seconds": self._limit_s}))
+            self._outputs.append(Line("info", NodeLog.WAITING_FOR_SERVICE_PROXY, {"seconds": self._limit_s}))
         elif status.nodes:
-            self._outputs.append(Line("info", RelayLog.WAITING_FOR_POD_NETWORK, {"seconds": self._limit_s}))
+            self._outputs.append(Line("info", NodeLog.WAITING_FOR_POD_NETWORK, {"seconds": self._limit_s}))
         else:
             return  # Log nothing yet: the first reply may be in flight, or there may be nothing to probe.
         self._logged.add(status.reason)
@@ -168,16 +168,16 @@ class BootWait:
         status = self.status
         if status is not None and status.reason == KUBE_PROXY:
             text = "the wait has ended without kube-proxy, which other nodes have"
-            self._outputs.append(Line("warning", RelayLog.KUBE_PROXY_MISSING, {"msg": text}))
+            self._outputs.append(Line("warning", NodeLog.KUBE_PROXY_MISSING, {"msg": text}))
         elif status is not None and status.reason == SERVICE_PROXY:
             text = "announcing although the ClusterIP of the Service default/kubernetes does not answer on this node"
-            self._outputs.append(Line("warning", RelayLog.SERVICE_PROXY_MISSING, {"msg": text}))
+            self._outputs.append(Line("warning", NodeLog.SERVICE_PROXY_MISSING, {"msg": text}))
         elif status is not None:
             text = "announcing although the Pods on these nodes do not answer"
             self._outputs.append(
                 Line(
                     "warning",
-                    RelayLog.POD_NETWORK_UNREACHABLE,
+                    NodeLog.POD_NETWORK_UNREACHABLE,
                     {"nodes": ", ".join(status.nodes), "msg": text},
                 )
             )

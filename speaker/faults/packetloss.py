@@ -13,7 +13,7 @@ from speaker.faults.comparison import Comparison
 from speaker.faults.lossylink import LossyLink
 from speaker.faults.model import Detector, Fault
 from speaker.logevents import Line
-from speaker.lognames import RelayLog
+from speaker.lognames import NodeLog
 from speaker.ring.memberfaults import FaultKind
 lazy from speaker.state import SpeakerState
 
@@ -63,9 +63,9 @@ class LossDetector(Detector):
                 "this node's link loses packets, so its addresses move to other nodes; "
                 "check its cable and switch port"
             )
-            self._write(Line("warning", RelayLog.LOSS_YIELD_STARTED, {"msg": text}))
+            self._write(Line("warning", NodeLog.LOSS_YIELD_STARTED, {"msg": text}))
         elif yielded and not link.yields:
-            self._write(Line("info", RelayLog.LOSS_YIELD_ENDED, {}))
+            self._write(Line("info", NodeLog.LOSS_YIELD_ENDED, {}))
 
     def _fault(self) -> Fault:
         return loss_fault(self._state.decider, self._avoids_link)

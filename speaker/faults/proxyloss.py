@@ -14,7 +14,7 @@ from speaker.faults.bootwait import BootWait
 from speaker.faults.model import Detector, Fault, Outcome
 from speaker.faults.serviceproxy import ProxyProbe
 from speaker.logevents import Line
-from speaker.lognames import RelayLog
+from speaker.lognames import NodeLog
 from speaker.ring.memberfaults import FaultKind
 from speaker.state import SpeakerState
 from speaker.status import KUBE_PROXY_LOST, WaitStatus
@@ -56,9 +56,9 @@ class ProxyLossDetector(Detector):
         lost = since is not None and now - since >= SILENT_S and not self._boot.lacks_proxy
         if lost and not self._lost:
             text = "kube-proxy's rules are missing, so this node cannot forward; restart kube-proxy on it"
-            self._write(Line("warning", RelayLog.KUBE_PROXY_LOST, {"msg": text}))
+            self._write(Line("warning", NodeLog.KUBE_PROXY_LOST, {"msg": text}))
         elif self._lost and not lost:
-            self._write(Line("info", RelayLog.SERVICE_PROXY_RESTORED, {}))
+            self._write(Line("info", NodeLog.SERVICE_PROXY_RESTORED, {}))
         self._lost = lost
         if since is None:
             return ()

@@ -5,7 +5,7 @@ from typing import Final
 
 from speaker.faults.ledger import Entry
 from speaker.logevents import Fields, Line
-from speaker.lognames import RelayLog
+from speaker.lognames import NodeLog
 from speaker.ring.memberfaults import FaultKind
 from speaker.status import FaultStatus
 
@@ -48,9 +48,9 @@ class FaultLog:
             fields: Fields = {"reason": reason, "version": version}
             if (reason, version) in present:
                 lines.append(
-                    Line("warning", RelayLog.NODE_FAULT, fields | {"msg": _MESSAGES[reason].format(version)})
+                    Line("warning", NodeLog.NODE_FAULT, fields | {"msg": _MESSAGES[reason].format(version)})
                 )
             else:
-                lines.append(Line("info", RelayLog.NODE_FAULT_ENDED, fields))
+                lines.append(Line("info", NodeLog.NODE_FAULT_ENDED, fields))
         self._logged = present
         return lines

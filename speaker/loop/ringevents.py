@@ -27,6 +27,7 @@ from gossip.outputs import (
     PeerRejected,
     Refuted,
 )
+from speaker.decide.changes import Trigger
 from speaker.decide.relayreports import NO_RELAY, RelayReport, RelayReporter
 from speaker.journal.causes import limit_of
 from speaker.journal.entries import RESTARTING
@@ -106,15 +107,15 @@ class RingEventHandler:
                 eligible=ring.advertised_meta.eligible,
             )
         state.joined = True
-        state.decider.set_members(self.eligible, "joined")
+        state.decider.set_members(self.eligible, Trigger.JOINED)
 
     def _own_eligibility_changed(self) -> None:
         state = self._state
         lost = lost_by(self._ring.advertised_meta)
-        self._set_lost(state.node, lost, self._ring.advertised_meta, "joined")
+        self._set_lost(state.node, lost, self._ring.advertised_meta, Trigger.JOINED)
         for listener in state.listeners():
             listener.eligibility_changed()
-        state.decider.set_member(state.node, lost, "joined")
+        state.decider.set_member(state.node, lost, Trigger.JOINED)
         # An address that this node gives up needs a successor, or the node would stop answering before the handover.
         for name in self._awaited:
             state.decider.set_member(name, self.eligible.get(name), "memberJoined")
@@ -125,10 +126,10 @@ class RingEventHandler:
         self.eligible = candidates(members)
         self._awaited.clear()
         for name in self.eligible.keys() - {self._state.node}:
-            self._record_faults(name, Meta.decode(members[name].meta), "joined")
+            self._record_faults(name, Meta.decode(members[name].meta), Trigger.JOINED)
         # Use the local copy of this speaker's metadata, because the ring's member list may still have the old one.
         own = self._ring.advertised_meta
-        self._set_lost(self._state.node, lost_by(own), own, "joined")
+        self._set_lost(self._state.node, lost_by(own), own, Trigger.JOINED)
         for listener in self._state.listeners():
             listener.set_members(members.values())
         self._stale = True
@@ -405,7 +406,7 @@ class RingEventHandler:
             found.order,
             serving_alike=found.serving_alike,
             maintenance=found.maintenance,
-            cause="orderChanged",
+            cause=Trigger.ORDER_CHANGED,
         )
         self._state.decider.ignore_exclude_label(found.ignores_label)
         self._state.decider.rank_workers_last(found.workers_last)

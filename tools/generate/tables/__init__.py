@@ -5,6 +5,8 @@
 
 MODULE is a module of this package, whose function `text` gets the argument, if there is one, and returns Markdown.
 If the module has `TABLES`, each of these arguments needs a marker on some page.
+
+In a docstring that becomes part of a table, `{codes DOTTED.NAME}` stands for the list of that enum's codes.
 """
 
 import importlib
@@ -20,6 +22,7 @@ _PAIR: Final = re.compile(
     r"(<!-- make generate writes: (\w+)(?: ([^\n]+))? -->\n)(?:(?!<!--).)*(<!-- end -->)", re.DOTALL
 )
 """No comment may stand between the markers, or a mistyped end would extend the pair over the prose that follows."""
+_CODES: Final = re.compile(r"\{codes\s+([\w.]+)\}")
 
 
 def filled(page: str, name: str) -> str:
@@ -49,7 +52,15 @@ def _written(found: re.Match[str]) -> str:
     start, module, argument, end = found.groups()
     source = importlib.import_module(f"{__name__}.{module}")
     text = source.text(argument) if argument else source.text()
-    return f"{start}\n{text}\n\n{end}"
+    return f"{start}\n{_CODES.sub(_listed, text)}\n\n{end}"
+
+
+def _listed(found: re.Match[str]) -> str:
+    """Return an enum's codes as "`a`, `b` or `c`". A member with the attribute `code` is published under that."""
+    *others, last = (
+        f"`{getattr(member, 'code', member.value)}`" for member in pkgutil.resolve_name(found[1])
+    )
+    return f"{', '.join(others)} or {last}" if others else last
 
 
 def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
