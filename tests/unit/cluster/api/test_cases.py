@@ -2,6 +2,7 @@
 
 import errno
 import gzip
+import json
 import logging
 import socket
 import ssl
