@@ -375,9 +375,9 @@ def _unfit(
     try:
         allocator.check(service.metadata.key, current, terms)
     except AllocationError as error:
-        return ClearReason.IN_USE_BY_ANOTHER if allocator.covers(
-            current
-        ) else ClearReason.NOT_ALLOWED_BY_CONFIG, str(error)
+        if allocator.covers(current):
+            return ClearReason.IN_USE_BY_ANOTHER, str(error)
+        return ClearReason.NOT_ALLOWED_BY_CONFIG, str(error)
     home = allocator.pool_at(current)
     if closed := allocator.reservations.bar(home, service, holds=True):
         return ClearReason.NOT_ALLOWED_BY_CONFIG, closed

@@ -58,6 +58,11 @@ def test_an_operators_word_leads_to_its_section(word, shown, case):
     [
         ("How do I write a bug report?", "guide/troubleshooting.md#write-a-bug-report"),
         ("Can I use layer 2 and BGP at once?", "reference/bgp.md#use-layer-2-and-bgp-at-once"),
+        ("Why does my Service get no address?", "guide/troubleshooting.md#the-service-gets-no-address"),
+        (
+            "Why is my address not announced from control-plane nodes?",
+            "reference/operate.md#no-address-is-announced-from-control-plane-nodes",
+        ),
         ("Does it work on OpenStack?", "reference/platforms.md#openstack"),
         (
             "address announced but nothing answers",
