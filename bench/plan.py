@@ -128,8 +128,8 @@ IN_IPV6: Final = ("power-off:ipv6", "kill-speaker:ipv6", "node-returns:ipv6", "p
 PUBLISHED: Final = {
     "power-off": (5, "A node loses power"),
     "power-off:ipv6": (3, "The same with IPv6"),
-    "power-off-20ms": (5, "The same with `--fast-lane-pace=20ms`"),
-    "power-off-quick": (5, "The same with `--failure-detection=quick`"),
+    "power-off-20ms": (5, "A power cut with `--fast-lane-pace=20ms`"),
+    "power-off-quick": (5, "A power cut with `--failure-detection=quick`"),
     "power-off-half": (3, "Three of six nodes lose power"),
     "power-off-200": (3, "The owner of 200 addresses loses power"),
     "kill-speaker": (3, "A speaker crashes"),

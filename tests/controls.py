@@ -193,8 +193,8 @@ CONTROLS = {
         "kube/test_soak.py::test_a_short_soak",
         (
             "speaker/decide/decider.py",
-            'self._dirty[key] = "serviceDeleted"',
-            'self._dirty[key] = "serviceDeleted"; globals().setdefault("LEAK", []).append(b"x" * 200_000)',
+            "self._dirty[key] = Trigger.SERVICE_DELETED",
+            'self._dirty[key] = Trigger.SERVICE_DELETED; globals().setdefault("LEAK", []).append(b"x" * 200_000)',
         ),
         (r"speaker: memory without journal, kB +\d+ +\d+ +GREW",),
         slow_s=300,
