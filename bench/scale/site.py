@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from ipaddress import IPv4Network
+from operator import itemgetter
 from pathlib import Path
 from typing import Final
 
@@ -276,6 +277,10 @@ class Site:
         pages = (self.get(node, "/status?view=brief") for node in self.speakers)
         return all(page and json.loads(page)["ring"]["alive"] == members for page in pages)
 
-    def logged(self, event: str) -> int:
-        """How often the speakers have logged an event."""
-        return sum((self.logs / f"{node}.log").read_text().count(f'"{event}"') for node in self.speakers)
+    def logged(self, event: str) -> list[dict[str, str]]:
+        """All speakers' log lines of an event, the oldest first."""
+        logs = ((self.logs / f"{node}.log").read_text() for node in self.speakers)
+        lines = (
+            json.loads(line) for log in logs for line in log.splitlines() if f'"event":"{event}"' in line
+        )
+        return sorted(lines, key=itemgetter("ts"))

@@ -65,6 +65,15 @@ class Update:
         time.sleep(_KUBELET_S)
         self._site.start_speaker(node)
 
+    def _moves(self) -> int:
+        """How often an address has changed its node. A new speaker also announces those that have stayed."""
+        owners: dict[str, str] = {}
+        moves = 0
+        for line in self._site.logged("serviceAnnounced"):
+            moves += owners.get(line["ip"], line["node"]) != line["node"]
+            owners[line["ip"]] = line["node"]
+        return moves
+
     def roll(self, percent: int) -> Figures:
         """Replace all speakers as the DaemonSet controller does.
 
@@ -78,8 +87,8 @@ class Update:
             CLIENT.name, f"clients-{percent}", command, piped=True, PYTHONPATH=str(ROOT)
         ) as clients:
             clients.stdout.readline()
-            moves = site.logged("serviceAnnounced")
-            deaths = site.logged("memberDead")
+            moves = self._moves()
+            deaths = len(site.logged("memberDead"))
             began = time.monotonic()
             in_parallel(self._replace, order, at_once)
             seconds = time.monotonic() - began
@@ -88,6 +97,6 @@ class Update:
         return counts | {
             "at_once": at_once,
             "seconds": seconds,
-            "moves": site.logged("serviceAnnounced") - moves,
-            "deaths_logged": site.logged("memberDead") - deaths,
+            "moves": self._moves() - moves,
+            "deaths_logged": len(site.logged("memberDead")) - deaths,
         }
