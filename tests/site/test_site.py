@@ -91,7 +91,7 @@ def test_no_page_loads_a_file_of_another_site(site: Path) -> None:
 @pytest.mark.parametrize(
     ("word", "right"),
     [
-        ("drain", "docs/reference/operate/"),
+        ("drain", "docs/guide/routine-tasks/"),
         ("Talos", "docs/reference/platforms/"),
         ("strictARP", "docs/reference/platforms/"),
         ("pending", "docs/reference/trouble/"),
