@@ -15,7 +15,7 @@ import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from ipaddress import IPv4Network
-from operator import itemgetter
+from operator import attrgetter
 from pathlib import Path
 from typing import Final
 
@@ -26,6 +26,7 @@ from bench.scale import objects
 from bench.scale.objects import Object
 from chaos import install
 from chaos.errors import ChaosError
+from chaos.instruments.log_figures import Entry, read_log
 from chaos.lab import kernel, sysctls
 from chaos.lab.kubernetes.plane import ControlPlane
 from chaos.lab.kubernetes.programs import program
@@ -277,10 +278,8 @@ class Site:
         pages = (self.get(node, "/status?view=brief") for node in self.speakers)
         return all(page and json.loads(page)["ring"]["alive"] == members for page in pages)
 
-    def logged(self, event: str) -> list[dict[str, str]]:
+    def logged(self, event: str) -> list[Entry]:
         """All speakers' log lines of an event, the oldest first."""
-        logs = ((self.logs / f"{node}.log").read_text() for node in self.speakers)
-        lines = (
-            json.loads(line) for log in logs for line in log.splitlines() if f'"event":"{event}"' in line
-        )
-        return sorted(lines, key=itemgetter("ts"))
+        logs = (read_log(node, (self.logs / f"{node}.log").read_text()) for node in self.speakers)
+        entries = (entry for log in logs for entry in log if entry.line.event == event)
+        return sorted(entries, key=attrgetter("at"))

@@ -69,9 +69,9 @@ class Update:
         """How often an address has changed its node. A new speaker also announces those that have stayed."""
         owners: dict[str, str] = {}
         moves = 0
-        for line in self._site.logged("serviceAnnounced"):
-            moves += owners.get(line["ip"], line["node"]) != line["node"]
-            owners[line["ip"]] = line["node"]
+        for entry in self._site.logged("serviceAnnounced"):
+            moves += owners.get(entry.line.ip, entry.node) != entry.node
+            owners[entry.line.ip] = entry.node
         return moves
 
     def roll(self, percent: int) -> Figures:
